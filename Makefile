@@ -18,7 +18,7 @@ BENCH ?=
 PROVE ?=
 TESTS ?=
 FUZZ ?= 60
-FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest json json-path cbor pubsub handshake certificate
+FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest json json-path cbor bloom pubsub handshake certificate
 
 .PHONY: help demo build test unit lint failover stress proof prove fuzz bench deny python node deps-build deps-test deps-bench
 
@@ -153,9 +153,10 @@ lint: python node
 	cargo fmt --all --check
 	shellcheck scripts/check-walkthroughs scripts/install-servers scripts/run-tests scripts/test-env
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
-	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/tests/interop/commands tests/tests/interop/vector_sets tests/apps/redis_py_json.py
-	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues node_redis_json.cjs
-	rubocop --lint --disable-pending-cops --cache false tests/apps/queues
+	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/apps/sentinel tests/tests/interop/commands tests/tests/interop/vector_sets tests/apps/redis_py_json.py
+	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues sentinel node_redis_json.cjs
+	rubocop --lint --disable-pending-cops --cache false tests/apps/queues tests/apps/sentinel
+	php --syntax-check tests/apps/sentinel/replica.php
 	$(CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings
 	RUSTDOCFLAGS='--deny warnings' $(CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
 
@@ -176,6 +177,7 @@ test: lint unit
 # The long form of what `make test` runs once. It needs root, for network namespaces.
 failover: export ROUNDS ?= 5
 failover: export FAULTS ?= 200
+failover: export JOB_RATE ?= 5
 failover: export ENGINES ?= embedded
 failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
@@ -191,8 +193,8 @@ drill: build servers
 	$(CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
 	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
 
-# Exports to, and replicates into, Debian's Redis and each later minor version on conda-forge. It needs micromamba.
-VERSIONS ?= redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1
+# Exports to, and replicates into, Debian's Redis and each other minor version on conda-forge. It needs micromamba.
+VERSIONS ?= redis-6.2 redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1
 VERSIONS_DIR ?= $(HOME)/.cache/kiwi-raft/versions
 .PHONY: test-versions
 test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test

@@ -57,6 +57,8 @@ case $what in
         need_command npm npm
         [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
         ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)
+        ruby -e 'gem "redis"' 2>/dev/null || packages+=(ruby-redis)
+        php -r 'require "Predis/Autoloader.php";' >/dev/null 2>&1 || packages+=(php-cli php-predis)
         need_command prometheus prometheus
         need_command rubocop rubocop
         need_command shellcheck shellcheck

@@ -23,7 +23,7 @@ pub use adapter_map::MapAdapter;
 pub use adapter_memory as memory;
 pub use adapter_rocks::{embedded, kiwi, rocksdb_failure};
 pub use conf::plugin::NameError;
-pub use registry::{location, open, open_checkpoint, register};
+pub use registry::{location, names, open, open_checkpoint, register, servers};
 
 /// The command table, and the implementation of each command.
 pub mod command {

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-use adapter_api::{Adapter, Backend, Location, OpenContext, OpenError, Snapshot, StorageError};
+use adapter_api::{
+    Adapter, Backend, Location, OpenContext, OpenError, ServerProgram, Snapshot, StorageError,
+};
 use adapter_memory::MemoryAdapter;
 use adapter_rocks::embedded::EmbeddedAdapter;
 use adapter_rocks::kiwi::KiwiAdapter;
@@ -18,6 +20,7 @@ type OpenedCheckpoint = Result<Option<Box<dyn Snapshot>>, StorageError>;
 struct Entry {
     name: &'static str,
     location: Location,
+    server: Option<ServerProgram>,
     open: fn(&OpenContext<'_>) -> Opened,
     open_checkpoint: fn(&Path) -> OpenedCheckpoint,
 }
@@ -29,7 +32,13 @@ impl Entry {
                 plugin::settings(context.options).map_err(StorageError::engine("read its settings"))?;
             B::open(context, settings)
         };
-        Self { name: B::NAME, location: B::LOCATION, open, open_checkpoint: B::open_checkpoint }
+        Self {
+            name: B::NAME,
+            location: B::LOCATION,
+            server: B::SERVER,
+            open,
+            open_checkpoint: B::open_checkpoint,
+        }
     }
 }
 
@@ -95,6 +104,16 @@ pub fn open(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenError> {
         sync_every_run: !config.cluster.enabled,
         options: &config.storage,
     })
+}
+
+/// The names of the registered storages.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    entries().into_iter().map(|entry| entry.name)
+}
+
+/// The registered storages that have a server, by name.
+pub fn servers() -> impl Iterator<Item = (&'static str, ServerProgram)> {
+    entries().into_iter().filter_map(|entry| Some((entry.name, entry.server?)))
 }
 
 /// Where the configured storage keeps its data.

@@ -36,6 +36,12 @@ pub struct Backup {
     pub s3_secret_access_key: String,
     /// Whether to use the platform's instance credentials instead of an access key.
     pub s3_instance_credentials: bool,
+    /// Whether the bucket is a part of the host name, instead of the path.
+    pub s3_virtual_hosted: bool,
+    /// Whether each object is deleted with a request of its own.
+    pub s3_single_deletes: bool,
+    /// How often the newest backup is restored as a test; zero for never.
+    pub verify_interval: Duration,
 }
 
 impl Default for Backup {
@@ -53,6 +59,9 @@ impl Default for Backup {
             s3_access_key_id: String::new(),
             s3_secret_access_key: String::new(),
             s3_instance_credentials: false,
+            s3_virtual_hosted: false,
+            s3_single_deletes: false,
+            verify_interval: Duration::ZERO,
         }
     }
 }

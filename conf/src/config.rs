@@ -18,6 +18,8 @@ use crate::tls::Tls;
 /// Everything a node needs to know to start.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterConfig {
+    /// The paths in options such as `cluster.secret_file`, by the option's name.
+    pub secret_files: std::collections::BTreeMap<&'static str, String>,
     /// The node's identity, data directory and resources.
     pub node: Node,
     /// Listen addresses and client-facing behaviour.
@@ -99,6 +101,12 @@ pub struct Listen {
     pub failure_replies: FailureReplies,
     /// The server mode reported to clients.
     pub redis_mode: RedisMode,
+    /// Whether followers report the role of a replica, instead of that of a master.
+    pub followers_as_replicas: bool,
+    /// Whether a replica of unknown version gets the format of Redis 6.2, instead of 7.0.
+    pub redis_6_replicas: bool,
+    /// Whether the console may run commands, and so read and write data.
+    pub console_commands: bool,
     /// A listener that presents itself as a Redis Sentinel.
     pub sentinel: Option<SocketAddr>,
     /// The service name that Sentinel clients ask for.
@@ -238,6 +246,8 @@ pub struct Raft {
     pub request_timeout: Duration,
     /// How many entries may be proposed and not yet committed.
     pub max_inflight_entries: usize,
+    /// The network round-trip time from which replication is pipelined.
+    pub pipeline_threshold: Duration,
     /// The size at which a batch is closed, bytes.
     pub max_batch_bytes: usize,
     /// The maximum number of commands in a batch.
@@ -361,6 +371,8 @@ pub struct Limits {
     pub max_args: usize,
     /// Unparsed input of one connection, bytes.
     pub query_buffer_bytes: usize,
+    /// The stream that is kept for each Redis replica to resume from, bytes.
+    pub replica_backlog_bytes: usize,
     /// Unsent replies of one connection, bytes.
     pub reply_buffer_bytes: usize,
     /// Commands taken from one connection's buffer at once.

@@ -48,6 +48,7 @@ pub mod plugin;
 pub mod redis_parameters;
 pub mod reference;
 pub mod rewrite;
+pub mod secret_file;
 pub mod source;
 mod suggestion;
 mod syntax;

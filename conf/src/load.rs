@@ -45,6 +45,7 @@ pub fn load(
             loaded.set(option, text, Origin::Flag(option.flag()))?;
         }
     }
+    crate::secret_file::read_all(&mut loaded)?;
     check::check(&loaded)?;
     Ok(loaded)
 }

@@ -159,6 +159,20 @@ macro_rules! live {
     };
 }
 
+/// Declares the option that names a file with the secret of the option before it.
+macro_rules! secret_file {
+    ($section:literal $key:literal) => {
+        option!($section $key, "path", "a file with one line; empty for none", Text,
+            "A file with the value of the previous option, unless that is set. A reload reads it again.",
+            |c| c.secret_files.get(concat!($section, ".", $key)).cloned().unwrap_or_default(),
+            |c, t| {
+                c.secret_files.insert(concat!($section, ".", $key), t.to_owned());
+                c.secret_files.retain(|_, path| !path.is_empty());
+                Ok(())
+            })
+    };
+}
+
 /// Finds an option by its name, `raft.heartbeat_interval`.
 pub fn by_name(name: &str) -> Option<&'static ConfigOption> {
     name.split_once('.').and_then(|(section, key)| find(section, key))
@@ -214,6 +228,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.listen.password.clone(),
         |c, t| put(&mut c.listen.password, password(t)))
     },
+    secret_file!("listen" "password_file"),
     option!("listen" "acl_file", "path", "empty for none", Text,
         "The users of a new cluster (Redis's aclfile). After the first start, only ACL LOAD reads it; ACL SAVE writes it.",
         |c| c.listen.acl_file.as_ref().map(|p| p.display().to_string()).unwrap_or_default(),
@@ -234,6 +249,18 @@ pub static OPTIONS: &[ConfigOption] = &[
         "What INFO and HELLO report. With `standalone`, a cluster member presents itself as a single Redis and refuses CLUSTER commands.",
         |c| name_of(c.listen.redis_mode, REDIS_MODES),
         |c, t| put(&mut c.listen.redis_mode, one_of(t, REDIS_MODES))),
+    live!("listen" "followers_as_replicas", "boolean", "true or false", Bare,
+        "Whether followers are replicas in ROLE, INFO, HELLO and SENTINEL. With false they report `master`, for clients that refuse to write to a replica.",
+        |c| c.listen.followers_as_replicas.to_string(),
+        |c, t| put(&mut c.listen.followers_as_replicas, value::boolean(t))),
+    live!("listen" "redis_6_replicas", "boolean", "true or false", Bare,
+        "Whether a replica that does not reveal its version gets the format of Redis 6.2, instead of 7.0.",
+        |c| c.listen.redis_6_replicas.to_string(),
+        |c, t| put(&mut c.listen.redis_6_replicas, value::boolean(t))),
+    live!("listen" "console_commands", "boolean", "true or false", Bare,
+        "Whether users of the console may run commands, and so read and write data through listen.http.",
+        |c| c.listen.console_commands.to_string(),
+        |c, t| put(&mut c.listen.console_commands, value::boolean(t))),
     option!("listen" "sentinel", "ip:port", "any local address, or empty for none", Text,
         "An extra listener that reports redis_mode:sentinel and serves no data. It has the users and TLS settings of listen.resp, which answers SENTINEL too.",
         |c| c.listen.sentinel.map(|a| a.to_string()).unwrap_or_default(),
@@ -361,6 +388,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.cluster.secret.clone(),
         |c, t| put(&mut c.cluster.secret, secret(t)))
     },
+    secret_file!("cluster" "secret_file"),
     ConfigOption {
         secret: true,
         ..live!("cluster" "other_secret", "text", "as cluster.secret; empty for none", Text,
@@ -368,6 +396,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.cluster.other_secret.clone(),
         |c, t| put(&mut c.cluster.other_secret, secret(t)))
     },
+    secret_file!("cluster" "other_secret_file"),
     option!("cluster" "members", "id=host:port", "this node and up to 14 others, or none", List,
         "The nodes that form the cluster, each with the address of its Raft listener. With none, the node waits for RAFT.CLUSTER INIT or JOIN, or joins by cluster.join.",
         |c| c.cluster.members.iter().map(|m| format!("{}={}", m.id, m.address)).collect::<Vec<_>>().join(","),
@@ -409,9 +438,13 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| value::write_duration(c.raft.request_timeout),
         |c, t| put(&mut c.raft.request_timeout, value::duration(t, millis(100)..=secs(300)))),
     option!("raft" "max_inflight_entries", "number", "1 to 64", Bare,
-        "The maximum number of log entries that are proposed but not yet committed. While they are in flight, new writes are batched into the next entry.",
+        "The maximum number of log entries that are proposed but not yet committed. While they are in flight, new writes are batched into the next entry. Pipelined replication allows eight times as many.",
         |c| c.raft.max_inflight_entries.to_string(),
         |c, t| put(&mut c.raft.max_inflight_entries, value::number(t, 1..=64).map(|n| n as usize))),
+    option!("raft" "pipeline_threshold", "duration", "0s to 60s", Text,
+        "The network round-trip time from which the leader sends entries without waiting for earlier ones to be acknowledged. Pipelining saves up to a round trip per write, and costs CPU time because entries are smaller.",
+        |c| value::write_duration(c.raft.pipeline_threshold),
+        |c, t| put(&mut c.raft.pipeline_threshold, value::duration(t, secs(0)..=secs(60)))),
     live!("raft" "max_batch_bytes", "size", "1KiB to 256MiB", Text,
         "The maximum size of a log entry. A larger command gets an entry of its own.",
         |c| value::write_size(c.raft.max_batch_bytes as u64),
@@ -507,6 +540,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.storage.password.clone(),
         |c, t| put(&mut c.storage.password, Ok(t.to_owned())))
     },
+    secret_file!("storage" "password_file"),
     option!("storage" "connections", "number", "1 to 900", Bare,
         "The number of connections to Kiwi. Kiwi is fastest with 100 requests in flight, and accepts 1000 connections in total.",
         |c| c.storage.connections.to_string(),
@@ -594,6 +628,10 @@ pub static OPTIONS: &[ConfigOption] = &[
         "The maximum unparsed input of one connection (Redis's client-query-buffer-limit).",
         |c| value::write_size(c.limits.query_buffer_bytes as u64),
         |c, t| put(&mut c.limits.query_buffer_bytes, value::size(t, 64 * KIB..=4 * GIB).map(|n| n as usize))),
+    live!("limits" "replica_backlog_bytes", "size", "0 to 4GiB", Text,
+        "How many bytes of changes a Redis replica may miss, and still reconnect without a full copy. Each replica has its own backlog.",
+        |c| value::write_size(c.limits.replica_backlog_bytes as u64),
+        |c, t| put(&mut c.limits.replica_backlog_bytes, value::size(t, 0..=4 * GIB).map(|n| n as usize))),
     live!("limits" "reply_buffer_bytes", "size", "64KiB to 4GiB", Text,
         "The maximum unsent replies of one connection. At the limit, the node stops reading from the connection until the client has read them.",
         |c| value::write_size(c.limits.reply_buffer_bytes as u64),
@@ -702,6 +740,10 @@ pub static OPTIONS: &[ConfigOption] = &[
         "How often new log entries are archived. A lost cluster loses the writes of about this long.",
         |c| value::write_duration(c.backup.log_interval),
         |c, t| put(&mut c.backup.log_interval, crate::backup::duration(t, Duration::ZERO..=secs(3600)))),
+    option!("backup" "verify_interval", "duration", "0s to 366d; 0s for never", Text,
+        "How often the leader restores the newest backup as a test. That needs disk space for a second copy of the data.",
+        |c| value::write_duration(c.backup.verify_interval),
+        |c, t| put(&mut c.backup.verify_interval, crate::backup::duration(t, Duration::ZERO..=secs(366 * 86_400)))),
     option!("backup" "retention", "duration", "0s to 3660d", Text,
         "How far back a restore can go. Backups and log that are not needed for that are deleted.",
         |c| value::write_days(c.backup.retention),
@@ -733,6 +775,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.backup.s3_access_key_id.clone(),
         |c, t| put(&mut c.backup.s3_access_key_id, Ok(t.to_owned())))
     },
+    secret_file!("backup" "s3_access_key_id_file"),
     ConfigOption {
         secret: true,
         ..option!("backup" "s3_secret_access_key", "text", "empty for the variable AWS_SECRET_ACCESS_KEY", Text,
@@ -740,10 +783,19 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.backup.s3_secret_access_key.clone(),
         |c, t| put(&mut c.backup.s3_secret_access_key, Ok(t.to_owned())))
     },
+    secret_file!("backup" "s3_secret_access_key_file"),
     option!("backup" "s3_instance_credentials", "boolean", "true or false", Bare,
         "Whether the role of the pod, container or machine is used instead of an access key. That may contact the cloud's metadata service.",
         |c| c.backup.s3_instance_credentials.to_string(),
         |c, t| put(&mut c.backup.s3_instance_credentials, value::boolean(t))),
+    option!("backup" "s3_virtual_hosted", "boolean", "true or false", Bare,
+        "Whether the bucket is put in front of the endpoint's host name, instead of into the path.",
+        |c| c.backup.s3_virtual_hosted.to_string(),
+        |c, t| put(&mut c.backup.s3_virtual_hosted, value::boolean(t))),
+    option!("backup" "s3_single_deletes", "boolean", "true or false", Bare,
+        "Whether objects are deleted one by one, for providers without DeleteObjects.",
+        |c| c.backup.s3_single_deletes.to_string(),
+        |c, t| put(&mut c.backup.s3_single_deletes, value::boolean(t))),
     live!("source" "user", "text", "empty for default", Text,
         "The user at the source (Redis's masteruser). The node that receives REPLICAOF passes it to the cluster.",
         |c| c.source.user.clone(),
@@ -755,6 +807,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.source.password.clone(),
         |c, t| put(&mut c.source.password, password(t)))
     },
+    secret_file!("source" "password_file"),
     live!("source" "tls", "boolean", "true or false", Bare,
         "Whether the source is reached by TLS (Redis's tls-replication). The node that receives REPLICAOF passes it to the cluster.",
         |c| c.source.tls.to_string(),

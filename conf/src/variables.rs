@@ -6,8 +6,17 @@ use crate::origin::Origin;
 use crate::suggestion::unknown;
 
 const PREFIX: &str = "RAFT_PROXY_";
-/// Known variables that are not options: the configuration file, and the binary that the tests run.
-const OTHERS: [&str; 2] = ["RAFT_PROXY_CONFIG", "RAFT_PROXY_BIN"];
+/// Known variables that are not options: the configuration file, the binary that the tests run, and connection flags.
+const OTHERS: [&str; 8] = [
+    "RAFT_PROXY_CONFIG",
+    "RAFT_PROXY_BIN",
+    "RAFT_PROXY_ADDR",
+    "RAFT_PROXY_USER",
+    "RAFT_PROXY_TLS",
+    "RAFT_PROXY_CACERT",
+    "RAFT_PROXY_CERT",
+    "RAFT_PROXY_KEY",
+];
 
 /// Rejects any unknown `RAFT_PROXY_` variable among `names`.
 pub fn check(names: impl IntoIterator<Item = String>) -> Result<(), ConfigError> {

@@ -1,4 +1,5 @@
 # Prometheus alert rules for kiwi-raft. See docs/monitoring.md.
+# Rules on raft_proxy_condition take their severity and remedy from the server.
 groups:
   - name: kiwi-raft
     rules:
@@ -11,36 +12,28 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped."
 
       - alert: KiwiRaftNoLeader
-        expr: raft_proxy_has_leader == 0
+        expr: raft_proxy_condition{name="no-leader"} == 1
         for: 30s
-        labels:
-          severity: critical
         annotations:
-          summary: "{{ $labels.instance }} knows no leader."
+          summary: "{{ $labels.instance }} knows no leader; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftNoQuorum
-        expr: raft_proxy_has_quorum == 0
+        expr: raft_proxy_condition{name="no-quorum"} == 1
         for: 30s
-        labels:
-          severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot reach a majority of the voters."
+          summary: "{{ $labels.instance }} cannot reach a majority of the voters; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftMemberUnhealthy
-        expr: max by (job, state) (raft_proxy_members{state!="up"} and on (job, instance) raft_proxy_has_quorum == 1) > 0
+        expr: max by (job, severity, remedy) (raft_proxy_condition{name="member-down"}) == 1
         for: 1m
-        labels:
-          severity: warning
         annotations:
-          summary: "A member of {{ $labels.job }} is {{ $labels.state }}."
+          summary: "A member of {{ $labels.job }} is down or partitioned; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftAlarm
-        expr: raft_proxy_alarm == 1
+        expr: raft_proxy_alarm * on (job, instance) group_left (severity, remedy) raft_proxy_condition{name="alarm"} == 1
         for: 30s
-        labels:
-          severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has the alarm {{ $labels.name }}."
+          summary: "{{ $labels.instance }} has the alarm {{ $labels.name }}; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftReplicasDiverged
         expr: raft_proxy_diverged_voters > 0
@@ -88,12 +81,10 @@ groups:
           summary: "The 99th percentile of fsync on {{ $labels.instance }} exceeds 100 ms."
 
       - alert: KiwiRaftStorageDown
-        expr: raft_proxy_storage_up == 0
+        expr: (1 - raft_proxy_storage_up) * on (job, instance) group_left (severity, remedy) raft_proxy_condition{name="storage-down"} == 1
         for: 1m
-        labels:
-          severity: critical
         annotations:
-          summary: "The storage of {{ $labels.instance }} cannot read or write."
+          summary: "The storage of {{ $labels.instance }} cannot read or write; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftKiwiBacklog
         expr: raft_proxy_storage_pending_changes / raft_proxy_storage_pending_changes_limit > 0.8
@@ -134,12 +125,10 @@ groups:
           summary: "The scheduled backup of {{ $labels.job }} is overdue."
 
       - alert: KiwiRaftBackupFailing
-        expr: max by (job) (raft_proxy_backup_failing) == 1
+        expr: max by (job, severity, remedy) (raft_proxy_condition{name="backup-failing"}) == 1
         for: 10m
-        labels:
-          severity: warning
         annotations:
-          summary: "Backups of {{ $labels.job }} keep failing; INFO backup has the error."
+          summary: "Backups of {{ $labels.job }} keep failing; see {{ $labels.remedy }}."
 
       - alert: KiwiRaftLogArchiveLagging
         expr: min by (job) (raft_proxy_backup_log_lag_seconds) > 900
@@ -155,3 +144,10 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot write its audit log."
+
+      # The other conditions have rules of their own above.
+      - alert: KiwiRaftCondition
+        expr: max by (job, name, severity, remedy) (raft_proxy_condition{name!~"no-leader|no-quorum|member-down|alarm|storage-down|backup-failing"}) == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }} has the condition {{ $labels.name }}; see {{ $labels.remedy }}."

@@ -14,10 +14,12 @@
 //! | [`rdb`] | a `DUMP` payload with a valid checksum | any client, by `RESTORE` |
 //! | [`rdb_file`], [`aof`], [`manifest`] | Redis and Valkey files | an operator, by `import`; the source of `REPLICAOF` |
 //! | [`json`](fn@json), [`json_path`], [`cbor`] | JSON documents and paths | any client, by `JSON.*` and `RESTORE` |
+//! | [`bloom`](fn@bloom) | the four forms of a Bloom filter | any client |
 //! | [`pubsub`] | Pub/Sub requests from another member | authenticated peers |
 //! | [`handshake`] | either side of the handshake on the Raft port | any host |
 //! | [`certificate`] | the identity fields of a certificate | any holder of a certificate signed by the CA |
 
+mod bloom;
 mod files;
 mod json;
 
@@ -33,6 +35,7 @@ use raft::network::fuzz::Node;
 use raft_proxy::pubsub::{PeerSequences, Subscriptions};
 use raft_proxy::resp::{ProtocolError, RequestLimits, RequestParser, Requests};
 
+pub use bloom::bloom;
 pub use files::{aof, manifest, rdb_file};
 pub use json::{cbor, json, json_path};
 
@@ -61,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "json", run: json, seeds: json::json_seeds },
     Target { name: "json-path", run: json_path, seeds: json::json_path_seeds },
     Target { name: "cbor", run: cbor, seeds: json::cbor_seeds },
+    Target { name: "bloom", run: bloom, seeds: bloom::seeds },
     Target { name: "pubsub", run: pubsub, seeds: pubsub_seeds },
     Target { name: "handshake", run: handshake, seeds: handshake_seeds },
     Target { name: "certificate", run: certificate, seeds: certificate_seeds },

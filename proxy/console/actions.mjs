@@ -29,6 +29,21 @@ function withoutVote({ members }, id) {
   return h(answering > needed ? 'p' : 'p.notice.warn', {}, `With ${plural(total, 'voter')} left, ${text}.`);
 }
 
+/**
+ * With `cluster.size`, the configuration declares the members, so there is nothing to send.
+ * @param {Cluster} cluster
+ * @returns {Action}
+ */
+const grow = ({ size }) => ({
+  title: 'Add a node',
+  content: [
+    h('p', {}, `On all nodes, add its address to cluster.join or to the DNS records, raise cluster.size to ${size + 1}, and reload.`),
+    h('p', {}, 'Then start it with the same configuration and an empty data directory. It gets an id, catches up and votes.'),
+  ],
+  verb: 'Done',
+  run: async () => '',
+});
+
 /** @type {Record<string, (cluster: Cluster, id: number, denied: View['denied']) => Action>} */
 const ACTIONS = {
   transfer: (_, id) => ({
@@ -52,7 +67,9 @@ const ACTIONS = {
   remove: (cluster, id) => ({
     title: `Remove node ${id}?`,
     content: [
-      h('p', {}, 'This cannot be undone. The node can rejoin only with a new id and an empty data directory.'),
+      h('p', {}, 'This cannot be undone. The node can rejoin only with a new id, and without its data.'),
+      cluster.size > 0 && h('p.notice.warn', {}, `To shrink the cluster, first take the node out of cluster.join and lower cluster.size (${cluster.size}) on all nodes.`,
+        cluster.rejoin && ' While it is listed, it discards its data and comes back as a new member.'),
       id === cluster.node.id && h('p', {}, 'It serves this console, so continue on another node afterwards.'),
       withoutVote(cluster, id),
       h('label', {}, `Type ${id} to confirm`, h('input', { required: true, pattern: id, autocomplete: 'off', inputmode: 'numeric' })),
@@ -61,7 +78,7 @@ const ACTIONS = {
     isDangerous: true,
     run: () => request('DELETE', `/cluster/members?id=${id}`).then(() => `Node ${id} was removed.`),
   }),
-  add: (cluster, _, denied) => ({
+  add: (cluster, _, denied) => (cluster.size > 0 ? grow(cluster) : {
     title: 'Add a node',
     content: [
       h('p', {}, "Start the node with this cluster's secret and an empty data directory. After adding it, make it join with ",
@@ -100,8 +117,12 @@ function toast(text) {
  * @param {number} id The member that it concerns.
  */
 export function confirmAction(name, { cluster, denied }, id) {
-  if (!cluster || !Object.hasOwn(ACTIONS, name)) return;
-  const [action, dialog] = [ACTIONS[name](cluster, id, denied), byId('dialog', HTMLDialogElement)];
+  if (cluster && Object.hasOwn(ACTIONS, name)) openDialog(ACTIONS[name](cluster, id, denied));
+}
+
+/** @param {Action} action */
+export function openDialog(action) {
+  const dialog = byId('dialog', HTMLDialogElement);
   const failure = h('p.notice.bad', { role: 'alert' });
   const cancel = h('button', { type: 'button' }, 'Cancel');
   const submit = h(action.isDangerous ? 'button.danger' : 'button.primary', {}, action.verb);
@@ -120,7 +141,7 @@ export function confirmAction(name, { cluster, denied }, id) {
       if (isShown()) dialog.close();
     } catch (error) {
       const isUnknown = error instanceof RequestError && [0, 504].includes(error.status);
-      const text = explain(error) + (isUnknown ? ' The change may still take effect, so check the members before you retry.' : '');
+      const text = explain(error) + (isUnknown ? ' The change may still take effect, so check before you retry.' : '');
       if (isShown()) failure.textContent = text;
       else toast(`${action.verb}: ${text}`);
       submit.textContent = action.verb;

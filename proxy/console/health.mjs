@@ -1,6 +1,11 @@
 // What the members' reports amount to.
 
-import { plural } from './format.mjs';
+import { capital, plural } from './format.mjs';
+
+/** @type {Record<string, string>} The headlines of the conditions that rule out membership changes. */
+const UNAVAILABLE = { 'no-cluster': 'No cluster', removed: 'Removed', 'no-quorum': 'No quorum', 'no-leader': 'No leader' };
+/** @type {Record<string, string>} The headlines of the other conditions that refuse writes. */
+const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading' };
 
 /**
  * @param {Cluster} cluster
@@ -53,32 +58,22 @@ export function tolerance(members) {
 }
 
 /**
- * The state of the cluster in one line.
+ * The server's conditions in one line. The first is the most severe.
  * @param {Cluster} cluster
  * @returns {{tone: Tone, title: string, detail: string, canChange: boolean}}
  */
 export function verdict(cluster) {
-  const { node, members, health } = cluster;
-  /** @type {(tone: Tone, title: string, detail: string, canChange?: boolean) => ReturnType<typeof verdict>} */
-  const is = (tone, title, detail, canChange = false) => ({ tone, title, detail, canChange });
-  if (node.role === 'removed') return is('bad', 'Removed', 'This node is no longer a member. Stop it, and use the console of another node.');
-  if (node.role === 'standalone') {
-    if (!node.storage.ok) return is('bad', 'Storage failure', node.storage.detail);
-    return is('good', 'Standalone', 'This node runs without a cluster, so its data is not replicated.');
+  const { node, conditions } = cluster;
+  const isStandalone = node.role === 'standalone';
+  const [first] = conditions;
+  if (!first) {
+    const detail = isStandalone ? 'This node runs without a cluster, so its data is not replicated.' : 'Every member is up, and none has an alarm.';
+    return { tone: 'good', title: isStandalone ? 'Standalone' : 'Healthy', detail, canChange: !isStandalone };
   }
-  if (!node.cluster_id) return is('warn', 'No cluster', 'This node is waiting to form or join a cluster.');
-  const { total, answering, needed } = votes(members);
-  if (!health.quorum && answering < needed) {
-    return is('bad', 'No quorum', `This node reaches ${answering} of ${plural(total, 'voter')}, and needs ${needed} for ` +
-      'writes and linearizable reads. The others are down, or this node is cut off from them.');
-  }
-  if (node.leader === null) return is('warn', 'No leader', 'Writes and linearizable reads wait until a leader is elected.');
-  const problems = members.flatMap((member) => {
-    const { tone, text } = stateOf(cluster, member);
-    const alarms = alarmsOf(cluster, member.id).map(({ name }) => `Node ${member.id} has the alarm ${name}.`);
-    return tone === 'good' ? alarms : [`Node ${member.id} is ${text}.`, ...alarms];
-  });
-  if (cluster.backup.backup_last_error) problems.push('Scheduled backups are failing.');
-  if (problems.length > 0) return is('warn', 'Degraded', problems.join(' '), true);
-  return is('good', 'Healthy', 'Every member is up, and none has an alarm.', true);
+  return {
+    tone: first.severity === 'critical' ? 'bad' : 'warn',
+    title: UNAVAILABLE[first.name] ?? RESTRICTED[first.name] ?? 'Degraded',
+    detail: conditions.map(({ node, message, remedy }) => `${node === null ? capital(message) : `Node ${node}: ${message}`} (${remedy}).`).join(' '),
+    canChange: !isStandalone && !(first.name in UNAVAILABLE),
+  };
 }

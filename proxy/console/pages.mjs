@@ -2,10 +2,15 @@
 
 import { explain } from './api.mjs';
 import { chartCard } from './charts.mjs';
+import { clientList } from './clients.mjs';
+import { configuration } from './configuration.mjs';
 import { h } from './dom.mjs';
 import { bytes, capital, clock, whole } from './format.mjs';
 import { tolerance, verdict, votes } from './health.mjs';
+import { keyBrowser } from './keys.mjs';
 import { linksCard, membersCard } from './members.mjs';
+import { panel } from './panel.mjs';
+import { commandPrompt } from './prompt.mjs';
 import { slowLogCard } from './slow-log.mjs';
 import { backupCard, hasKiwi, kiwiCard, storageCard } from './storage.mjs';
 import { recentEventsCard, timelineCard } from './timeline.mjs';
@@ -36,6 +41,9 @@ export const PAGES = {
       grid(chartCard(cluster, 'throughput'), chartCard(cluster, 'writes'), linksCard(cluster), recentEventsCard(model, cluster)),
     ]),
   },
+  keys: { title: 'Keys', render: () => panel(keyBrowser) },
+  prompt: { title: 'Prompt', render: () => panel(commandPrompt) },
+  clients: { title: 'Clients', render: () => panel(clientList) },
   metrics: {
     title: 'Metrics',
     hasCharts: true,
@@ -54,6 +62,7 @@ export const PAGES = {
       backupCard(cluster),
     ]),
   },
+  config: { title: 'Config', render: () => panel(configuration) },
 };
 
 /**

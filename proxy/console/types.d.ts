@@ -5,6 +5,12 @@ declare const uPlot: typeof import('uplot');
 type Tone = 'good' | 'warn' | 'bad' | 'neutral' | 'info';
 type Child = Node | string | false | null | undefined | Child[];
 
+/** Strings are escaped text. */
+type Reply = string | null | { integer: string } | { error: string } | Reply[];
+type Command = (string | number)[];
+/** A button that shows a key's value. */
+type KeyLink = (database: number, key: string) => HTMLElement;
+
 interface NodeStatus {
   id: number;
   cluster_id: string;
@@ -39,6 +45,10 @@ interface Cluster {
   node: NodeStatus;
   members: Member[];
   health: Health;
+  conditions: { name: string; severity: string; node: number | null; message: string; remedy: string }[];
+  /** `cluster.size`; 0 if the members have fixed ids. */
+  size: number;
+  rejoin: boolean;
   events_revision: string;
   /** Null if the history is off. */
   history_interval_seconds: number | null;

@@ -37,6 +37,7 @@ mod blocked;
 pub mod cli;
 pub mod clients;
 mod cluster;
+mod conditions;
 mod config;
 pub mod connection;
 mod eviction;

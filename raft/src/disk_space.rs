@@ -35,9 +35,11 @@ const PARTS: u64 = 16;
 /// the released reserve, and a flush that fails stops all writes of the storage.
 const RECLAIM_EVERY: u64 = 20;
 /// What a failed write of the log gets of the reserve at once.
-const STEP_BYTES: u64 = 256 << 10;
+pub(crate) const STEP_BYTES: u64 = 256 << 10;
 /// The free space that an append needs beyond its size, because the log preallocates.
 const APPEND_MARGIN: u64 = 2 << 20;
+/// The detail of the alarm of a node that can write nothing. Peers compare it.
+pub(crate) const STUCK: &str = "the disk of the data directory is full, and writes wait for space";
 
 thread_local! {
     /// Set on the thread that writes the log.
@@ -158,7 +160,10 @@ impl DiskSpace {
     pub(crate) fn alarm(&self) -> Option<&'static str> {
         match self.room() {
             Room::Enough => None,
-            _ if self.is_stuck() => Some("the disk of the data directory is full, and writes wait for space"),
+            Room::Exhausted => Some(STUCK),
+            _ if self.is_stuck() => {
+                Some("the disk of the data directory is full, and this node falls behind")
+            }
             _ => Some("the disk of the data directory is full, and its reserve is in use"),
         }
     }
@@ -170,7 +175,7 @@ impl DiskSpace {
         let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
         // The log can be purged only after a flush, so there must always be room for one.
         let unflushed = storage.unflushed_bytes();
-        // After a failed flush, RocksDB resumes only once a write buffer fits, which a small reserve does not cover.
+        // After a failed flush, a storage resumes only once a write buffer fits, which a small reserve does not cover.
         let uncovered =
             (config.load().storage.write_buffer_bytes as u64).saturating_sub(reserve).min(4 * reserve);
         let room = Room::load(&self.measured).next(free + held, unflushed + uncovered, reserve);
@@ -283,5 +288,22 @@ mod tests {
         assert_eq!(around(1650, ForDeletions), [ForDeletions, Enough, Enough]);
         assert_eq!(around(100, ForDeletions), [Exhausted, ForDeletions, ForDeletions]);
         assert_eq!(Exhausted.next(0, 50, 0), Enough);
+    }
+
+    #[test]
+    fn a_full_follower_declines_an_append_that_leaves_no_margin() {
+        let space = super::DiskSpace::default();
+        space.measured.store(ForDeletions as u8, super::Relaxed);
+        let declines = |bytes| space.declines(bytes, || super::APPEND_MARGIN + 100);
+        assert_eq!([99, 100, 101].map(declines), [false, false, true]);
+    }
+
+    #[test]
+    fn space_is_reclaimed_only_after_an_unbroken_streak_with_room() {
+        let (mut shortage, storage) = (super::Shortage::default(), adapter::memory::MemoryAdapter::default());
+        for (streak, times) in (super::RECLAIM_EVERY - 1..).zip([0, 1, 1]) {
+            assert!(!shortage.reclaim(&storage, false));
+            assert_eq!((0..streak).filter(|_| shortage.reclaim(&storage, true)).count(), times);
+        }
     }
 }

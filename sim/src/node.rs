@@ -31,7 +31,6 @@ pub(crate) fn draw_config(random: &mut StdRng) -> ClusterConfig {
     let mut config = ClusterConfig::default();
     (config.cluster.enabled, config.cluster.secret) = (true, "the secret of a simulated cluster".to_owned());
     let raft = &mut config.raft;
-    raft.lease_reads = true;
     raft.max_inflight_entries = pick(&[1, 2, 2, 4]);
     raft.max_batch_commands = pick(&[2, raft.max_batch_commands]);
     raft.max_append_bytes = pick(&[2 << 10, raft.max_append_bytes]);
@@ -39,6 +38,7 @@ pub(crate) fn draw_config(random: &mut StdRng) -> ClusterConfig {
     raft.snapshot_log_bytes = pick(&[8 << 10, 64 << 10, 512 << 20]) as u64;
     raft.keep_entries = pick(&[0, 10, 50]) as u64;
     raft.compare_interval = Duration::from_secs(pick(&[2, 3600]) as u64);
+    raft.pipeline_threshold = Duration::from_secs(pick(&[0, 60]) as u64);
     config
 }
 
@@ -61,6 +61,8 @@ pub(crate) fn joiner(common: &ClusterConfig, machine: &Machine) -> ClusterConfig
 fn placed(common: &ClusterConfig, machine: &Machine) -> ClusterConfig {
     let mut config = common.clone();
     (config.node.data_dir, config.listen.raft) = (machine.disk.directory.clone(), address(machine.slot));
+    // Nodes without lease reads make shorter vote promises.
+    config.raft.lease_reads = machine.slot % 3 != 2;
     config.listen.resp.set_ip(config.listen.raft.ip());
     config
 }

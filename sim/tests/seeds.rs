@@ -52,3 +52,9 @@ fn a_reported_term_survives_a_crash() {
     let (passed, printed) = simulate("--seed=12426");
     assert!(passed, "{printed}");
 }
+
+#[test]
+fn a_pipeline_that_counts_unacknowledged_entries_is_found() {
+    let (found, printed) = simulate("--planted --seeds=40 --jobs=1 --bug=pipeline-counts-sent");
+    assert!(found, "{printed}");
+}

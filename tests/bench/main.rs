@@ -9,6 +9,7 @@
 //!
 //! `--targets` measures the performance [targets] of the storage engine instead.
 
+mod chart;
 mod counts;
 mod data;
 mod etcd;
@@ -61,8 +62,8 @@ struct Options {
     /// xadd, xreadgroup (from XADD to the consumer that waits for it; without pipelines)
     #[arg(long, value_delimiter = ',', default_values_t = Operation::NAMES.map(|(name, _)| name.to_owned()))]
     ops: Vec<String>,
-    /// Systems: leader, follower, alone (a cluster of one node), tls (at the leader, everything encrypted), redis, etcd;
-    /// kiwi (alone), on-kiwi (three sidecars, at the leader), on-kiwi-uncached
+    /// Systems: leader, follower, alone (a cluster of one node), tls (at the leader, everything encrypted), redis,
+    /// valkey, etcd; kiwi (alone), on-kiwi (three sidecars, at the leader), on-kiwi-uncached
     #[arg(long, value_delimiter = ',', default_values_t = systems::NAMES.map(str::to_owned))]
     systems: Vec<String>,
     /// Print instead how often threads are woken, how many system calls are made (this needs strace) and how much CPU
@@ -79,7 +80,7 @@ struct Options {
     /// Measure `--growth data` on one node instead of three, where the disk has no room for three
     #[arg(long)]
     alone: bool,
-    /// Where `--growth` draws its charts
+    /// Where the charts are drawn
     #[arg(long, default_value = "docs/growth")]
     charts: PathBuf,
     #[command(flatten)]
@@ -131,6 +132,7 @@ fn main() -> ExitCode {
         }
     }
     report.print();
+    report.draw(&options.charts);
     others.exit_code()
 }
 

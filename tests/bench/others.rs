@@ -24,7 +24,7 @@ pub(crate) struct Watch {
 
 fn own_seconds(systems: &[System]) -> f64 {
     let everybody = systems.iter().flat_map(|system| &system.pids).copied().chain([std::process::id()]);
-    everybody.map(systems::cpu_seconds).sum()
+    everybody.map(tests::process::cpu_seconds).sum()
 }
 
 impl Watch {

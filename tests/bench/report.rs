@@ -1,6 +1,10 @@
 //! The final table: medians over the rounds, and each system's throughput relative to its baseline.
 
+use std::path::Path;
+
 use crate::Load;
+use crate::chart::{self, Line};
+use crate::operation::Operation;
 use crate::systems::{System, Usage};
 
 /// One measurement.
@@ -73,6 +77,23 @@ impl Report {
     /// The throughput of the system that a row is compared with, if it was measured.
     fn base(&self, row: &Row) -> Option<f64> {
         self.0.iter().find(|base| base.load == row.load && base.system == row.beside).map(Row::throughput)
+    }
+
+    /// Draws each system's rate of unpipelined SET, if it was measured with several numbers of clients.
+    pub(crate) fn draw(&self, directory: &Path) {
+        let mut lines: Vec<Line> = Vec::new();
+        for row in self.0.iter().filter(|row| row.load.operation == Operation::Set && row.load.pipeline == 1)
+        {
+            let point = (row.load.clients as f64, row.throughput());
+            match lines.iter_mut().find(|line| line.name == row.system) {
+                Some(line) => line.points.push(point),
+                None => lines.push(Line { name: row.system.clone(), points: vec![point] }),
+            }
+        }
+        if lines.iter().any(|line| line.points.len() > 1) {
+            std::fs::create_dir_all(directory).unwrap();
+            chart::draw(&directory.join("systems.svg"), ("clients", "SET per second"), &lines);
+        }
     }
 
     /// Prints the table as Markdown.

@@ -8,15 +8,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use conf::{Tls, TlsMode};
-use nix::time::ClockId;
-use nix::unistd::Pid;
 use tempfile::TempDir;
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::kiwi::Kiwi;
 use tests::ports;
-use tests::process::sleeps;
+use tests::process::{cpu_seconds, sleeps};
+use tests::stock::{Flavor, Stock};
 use tls::Port;
 
 use crate::operation::Operation;
@@ -69,13 +68,14 @@ pub(crate) struct Systems {
     processes: Vec<Child>,
     clusters: Vec<Cluster>,
     kiwis: Vec<Kiwi>,
+    stocks: Vec<Stock>,
     dirs: Vec<TempDir>,
     certificates: Option<Certificates>,
 }
 
 /// The valid values of `--systems`.
-pub(crate) const NAMES: [&str; 9] =
-    ["leader", "follower", "alone", "tls", "redis", "etcd", "kiwi", "on-kiwi", "on-kiwi-uncached"];
+pub(crate) const NAMES: [&str; 10] =
+    ["leader", "follower", "alone", "tls", "redis", "valkey", "etcd", "kiwi", "on-kiwi", "on-kiwi-uncached"];
 /// The system that those without a Kiwi are compared with.
 const LEADER: &str = "raft-proxy ×3, leader";
 
@@ -125,7 +125,7 @@ pub(crate) fn launch(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, usi
     lead(Cluster::prepare_beside_others(&[engine; 3], settings))
 }
 
-/// Starts nodes on the embedded engine. The returned system targets the leader and counts the CPU of all nodes.
+/// Starts nodes on the embedded engine. The returned system targets the leader, whose pid comes first.
 pub(crate) fn nodes(count: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
     nodes_of(&Engine::Embedded.program(), count, settings)
 }
@@ -136,7 +136,7 @@ fn nodes_of(program: &Path, count: usize, settings: &[(&str, &str)]) -> (Cluster
     let (cluster, leader) = lead(cluster);
     let name = format!("raft-proxy ×{count}, leader");
     let target = Target::Resp(cluster.nodes[leader].port);
-    let pids = (0..count).map(|index| cluster.pid(index)).collect();
+    let pids = (0..count).map(|step| cluster.pid((leader + step) % count)).collect();
     let system = System { beside: name.clone(), name, target, pids, speaks: plain() };
     (cluster, system)
 }
@@ -165,12 +165,6 @@ pub(crate) fn idle_seconds() -> f64 {
 /// The clock tick rate of proc(5) on every Linux architecture that matters here.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The CPU time of a process, user and system.
-pub(crate) fn cpu_seconds(pid: u32) -> f64 {
-    let clock = ClockId::pid_cpu_clock_id(Pid::from_raw(pid as i32)).unwrap();
-    Duration::from(clock.now().unwrap()).as_secs_f64()
-}
-
 impl Systems {
     /// Starts the named systems.
     pub(crate) fn start(names: &[String]) -> Self {
@@ -190,7 +184,10 @@ impl Systems {
             systems.start_encrypted();
         }
         if wanted("redis") {
-            systems.start_redis();
+            systems.start_stock("redis", Flavor::Redis7);
+        }
+        if wanted("valkey") {
+            systems.start_stock("valkey", Flavor::Valkey9);
         }
         if wanted("etcd") {
             systems.start_etcd();
@@ -213,7 +210,7 @@ impl Systems {
         let mut systems = Self::default();
         systems.systems.push(system);
         systems.clusters.push(cluster);
-        systems.start_redis();
+        systems.start_stock("redis", Flavor::Redis7);
         systems
     }
 
@@ -303,30 +300,11 @@ impl Systems {
         self.clusters.push(cluster);
     }
 
-    fn start_redis(&mut self) {
-        let dir = TempDir::with_prefix("raft-proxy-bench-").unwrap();
-        let port = ports::free();
-        let mut command = Command::new("redis-server");
-        command.args([
-            "--port",
-            &port.to_string(),
-            "--bind",
-            "127.0.0.1",
-            "--save",
-            "",
-            "--appendonly",
-            "yes",
-        ]);
-        command.args(["--appendfsync", "always", "--dir"]).arg(dir.path());
-        let pid = self.spawn(command, port);
-        self.systems.push(System {
-            name: "redis ×1, appendfsync always".to_owned(),
-            beside: LEADER.to_owned(),
-            target: Target::Resp(port),
-            pids: vec![pid],
-            speaks: plain(),
-        });
-        self.dirs.push(dir);
+    fn start_stock(&mut self, name: &str, flavor: Flavor) {
+        let stock = Stock::start(flavor, &["--appendonly", "yes", "--appendfsync", "always"]);
+        let (name, beside) = (format!("{name} ×1, appendfsync always"), LEADER.to_owned());
+        self.systems.push(System { name, beside, ..System::at(stock.port, vec![stock.pid()]) });
+        self.stocks.push(stock);
     }
 
     fn start_etcd(&mut self) {
@@ -350,14 +328,6 @@ impl Systems {
         let (name, beside) = ("etcd ×3".to_owned(), LEADER.to_owned());
         self.systems.push(System { name, beside, target: Target::Etcd(ports[0].0), pids, speaks: plain() });
         self.dirs.push(dir);
-    }
-
-    fn spawn(&mut self, mut command: Command, port: u16) -> u32 {
-        let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let pid = child.id();
-        self.processes.push(child);
-        wait_until_open(port);
-        pid
     }
 }
 

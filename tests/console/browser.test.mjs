@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import { Demo, PATIENCE_MS, waitFor } from './demo.mjs';
 const { chromium } = createRequire(import.meta.url)('playwright-core');
 
 const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
-const PAGES = ['Overview', 'Metrics', 'Timeline', 'Slow log', 'Storage'];
+const PAGES = ['Overview', 'Keys', 'Prompt', 'Clients', 'Metrics', 'Timeline', 'Slow log', 'Storage', 'Config'];
 const MARKUP = '<img/src=x/onerror=alert(1)>';
 
 const demo = new Demo();
@@ -71,6 +71,13 @@ async function signIn(page, user, password) {
   await page.getByLabel('User').fill(user);
   await page.getByLabel('Password').fill(password);
   await page.keyboard.press('Enter');
+}
+
+/** @type {(page: Page, label: string, text: string) => Promise<void>} */
+async function enter(page, label, text) {
+  await page.getByLabel(label, { exact: true }).fill(text);
+  await page.keyboard.press('Enter');
+  await page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
 }
 
 describe('the console', () => {
@@ -150,6 +157,153 @@ describe('the console', () => {
     await shows(page.getByRole('alert'), 'Scheduled backups are failing');
     await shoot(page, 'backups-failing');
     process.kill(demo.node(8).pid);
+  });
+
+  it('pages through a value of each type, and shows markup as text', async () => {
+    await demo.redis(1, '-n', '2', 'EVAL', `
+      local m = ARGV[1]
+      redis.call('SET', m .. 'string', string.rep('a', 16384) .. m .. '\\255')
+      redis.call('BF.ADD', m .. 'bloom', m)
+      redis.call('JSON.SET', m .. 'object', '$', '{}')
+      redis.call('JSON.SET', m .. 'array', '$', '[]')
+      for i = 1001, 1150 do
+        local v = m .. string.rep('-', 40) .. i
+        redis.call('RPUSH', m .. 'list', v)
+        redis.call('HSET', m .. 'hash', i, v)
+        redis.call('SADD', m .. 'set', v)
+        redis.call('ZADD', m .. 'zset', i, v)
+        redis.call('XADD', m .. 'stream', i, 'field', v)
+        redis.call('VADD', m .. 'vectors', 'VALUES', 2, 1, i, v)
+        redis.call('JSON.MERGE', m .. 'object', '$', cjson.encode({['"\\n' .. i] = v}))
+        redis.call('JSON.ARRAPPEND', m .. 'array', '$', cjson.encode(v))
+      end`, '0', MARKUP);
+    const page = await open(2);
+    await go(page, 'Keys');
+    await enter(page, 'Database', '2');
+    const [value, next] = [card(page, 'Value'), card(page, 'Value').getByRole('button', { name: 'Next' })];
+    const elements = async () => {
+      await value.locator('[aria-busy]').waitFor({ state: 'detached' });
+      return value.locator('tbody code').filter({ hasText: MARKUP }).allTextContents();
+    };
+    for (const type of ['list', 'hash', 'set', 'stream', 'vectors', 'object', 'array', 'zset']) {
+      await button(page, MARKUP + type).click();
+      const first = await elements();
+      assert.equal(first.length, 100, type);
+      await next.click();
+      const all = [...first, ...await elements()];
+      assert.deepEqual([all.length, new Set(all).size, await next.count()], [150, 150, 0], type);
+      await value.getByRole('button', { name: 'Previous' }).click();
+      assert.deepEqual(await elements(), first, type);
+    }
+    await shoot(page, 'keys');
+    await button(page, `${MARKUP}string`).click();
+    await next.click();
+    await shows(value, `${MARKUP}\\xff`);
+    await button(page, `${MARKUP}bloom`).click();
+    await shows(value, /Number of items inserted1/);
+  });
+
+  it('finds a binary key among many, ranks it, and deletes it after confirmation', async () => {
+    const [name, db] = [String.raw`\xff\x00"\\ü`, ['-n', '3', '--quoted-input']];
+    const quoted = `"${name.replace('"', '\\"')}"`;
+    await demo.redis(1, '-n', '3', 'EVAL', "for i = 1, 2500 do redis.call('SET', 'key:' .. i, i) end", '0');
+    await demo.redis(1, ...db, 'SET', quoted, 'large'.repeat(100), 'EX', '7000');
+    const page = await open(1);
+    await go(page, 'Keys');
+    await enter(page, 'Database', '3');
+    assert.equal(await card(page, 'Browse').locator('tbody tr').count(), 50);
+    /** @param {string} title */
+    const scan = (title) => card(page, title).getByRole('button', { name: 'Scan' }).click();
+    await scan('Hottest keys');
+    await shows(card(page, 'Hottest keys'), 'allkeys-lfu');
+    await demo.redis(1, 'CONFIG', 'SET', 'maxmemory-policy', 'volatile-lfu');
+    await waitFor('counted accesses', async () => await demo.redis(1, ...db, 'GET', 'key:7') && await demo.redis(1, ...db, 'OBJECT', 'FREQ', 'key:7') !== '5');
+    for (const [title, first] of [['Largest keys', name], ['Hottest keys', 'key:7']]) {
+      await scan(title);
+      await shows(card(page, title), '2,501 keys measured. The scan is complete');
+      assert.equal(await card(page, title).locator('tbody th').first().textContent(), first);
+    }
+    await demo.redis(1, 'CONFIG', 'SET', 'maxmemory-policy', 'noeviction');
+
+    await enter(page, 'Pattern', name);
+    const found = card(page, 'Browse').getByRole('button', { name });
+    while (await found.count() === 0) {
+      await button(page, 'Next').click();
+      await page.locator('[aria-busy]').waitFor({ state: 'detached' });
+    }
+    await shows(card(page, 'Browse'), /string.*1 h 5\d min/);
+    await found.click();
+    await shows(card(page, 'Value'), 'largelarge');
+    await button(page, 'Delete').click();
+    assert.equal(await demo.redis(1, ...db, 'EXISTS', quoted), '1');
+    await confirm(page, 'Delete key');
+    await shows(card(page, 'Value'), 'No key selected');
+    assert.equal(await demo.redis(1, ...db, 'EXISTS', quoted), '0');
+  });
+
+  it('runs commands, and writes only after confirmation', async () => {
+    const page = await open(3);
+    await go(page, 'Prompt');
+    const last = page.getByRole('article').first();
+    await enter(page, 'Command', 'select 4');
+    await enter(page, 'Command', `RPUSH list ${MARKUP} "a\\xff"`);
+    await confirm(page, 'Run command');
+    await shows(last, '(integer) 2');
+    await enter(page, 'Command', 'flushall');
+    // The focus is on Cancel.
+    await page.keyboard.press('Enter');
+    await shows(last, 'Not run');
+    await enter(page, 'Command', 'LRANGE list 0 -1');
+    assert.equal(await last.locator('pre').textContent(), `1) "${MARKUP}"\n2) "a\\xff"`);
+    assert.equal(await demo.redis(1, '-n', '4', 'LLEN', 'list'), '2');
+    await enter(page, 'Command', 'SUBSCRIBE channel');
+    await shows(last, 'use redis-cli');
+    await page.keyboard.press('ArrowUp');
+    assert.equal(await page.getByLabel('Command', { exact: true }).inputValue(), 'SUBSCRIBE channel');
+    await shoot(page, 'prompt');
+  });
+
+  it('disconnects a client, and shows the effective configuration', async () => {
+    await demo.redis(1, 'ACL', 'SETUSER', `${MARKUP}2`, 'on', '>password', '+@all', '&*');
+    const client = demo.spawn('redis-cli', ['-p', `${demo.node(1).port}`, '--user', `${MARKUP}2`, '--pass', 'password', 'SUBSCRIBE', 'channel']);
+    await once(client.stdout, 'data');
+    const page = await open(1);
+    await go(page, 'Clients');
+    await enter(page, 'Filter', MARKUP);
+    await shows(card(page, 'Connections'), `${MARKUP}2subscribe`);
+    await shoot(page, 'clients');
+    await button(page, 'Disconnect').click();
+    await Promise.all([once(client, 'exit'), confirm(page, 'Disconnect')]);
+
+    await demo.redis(1, 'CONFIG', 'SET', 'slowlog-max-len', '321');
+    await go(page, 'Config');
+    await shows(card(page, 'Options'), 'log.slow_commands321');
+    assert.ok(!(await page.content()).includes(readFileSync(join(demo.dir, 'secret'), 'utf8').trim()));
+    await enter(page, 'Filter', 'slow_commands');
+    assert.equal(await page.locator('tbody tr').count(), 1);
+  });
+
+  it('explains growing and shrinking when cluster.size declares the members', async () => {
+    const flags = ['--cluster-size', '2', '--cluster-join', `${demo.raft(9)},${demo.raft(10)}`];
+    await Promise.all([9, 10].map((id) => demo.startOther(id, flags)));
+    const page = await open(9);
+    await button(page, 'Add node').click();
+    await shows(page.getByRole('dialog'), 'raise cluster.size to 3');
+    assert.equal(await page.getByLabel('Node id').count(), 0);
+    await confirm(page, 'Done');
+    await page.getByRole('button', { name: 'Remove: node' }).first().click();
+    await shows(page.getByRole('dialog'), /lower cluster.size \(2\).*comes back as a new member/);
+    for (const id of [9, 10]) process.kill(demo.node(id).pid, 'SIGKILL');
+  });
+
+  it('says when writes are refused', async () => {
+    const page = await open(1);
+    await demo.redis(1, 'SET', 'greeting', 'hello');
+    await demo.redis(1, 'CONFIG', 'SET', 'maxmemory', '1');
+    await verdict(page, 'Out of memory');
+    await shows(card(page, 'Summary'), 'docs/eviction.md');
+    await demo.redis(1, 'CONFIG', 'SET', 'maxmemory', '0');
+    await verdict(page, 'Healthy');
   });
 
   it('shows an alarm, and keeps it in the timeline', async () => {
@@ -262,7 +416,7 @@ describe('the console', () => {
     const page = await open(1, { viewport: { width: 360, height: 740 } });
     for (const name of PAGES) {
       await go(page, name);
-      await page.getByText(/^Loading/).first().waitFor({ state: 'detached' });
+      await page.getByText(/^Loading/).or(page.locator('[aria-busy]')).first().waitFor({ state: 'detached' });
       assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360, name);
       await shoot(page, `narrow-${name.toLowerCase().replace(' ', '-')}`);
     }
@@ -326,9 +480,17 @@ describe('the console', () => {
     await shoot(page, 'read-only');
     await go(page, 'Slow log');
     await shows(card(page, 'Slow commands'), /Not permitted.*slowlog\|get/);
+    await go(page, 'Prompt');
+    await enter(page, 'Command', 'FLUSHALL');
+    await confirm(page, 'Run command');
+    await shows(page.getByRole('log'), `NOPERM User ${MARKUP} has no permissions`);
 
     await button(page, 'Sign out').click();
     await signIn(page, 'blind', 'password');
+    await card(page, 'Commands').waitFor();
+    assert.equal(await page.getByRole('article').count(), 0);
+    await go(page, 'Keys');
+    await shows(card(page, 'Browse'), /no permissions.*'scan'/);
     await go(page, 'Overview');
     await shows(page.getByRole('main'), /Not permitted.*'info'/);
     await demo.redis(1, '--no-auth-warning', '-a', 'secret', 'ACL', 'DELUSER', 'blind');

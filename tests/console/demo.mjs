@@ -38,10 +38,10 @@ function isFree(port) {
   });
 }
 
-/** A client port for eight nodes, whose Kiwi and Raft ports are free too. */
+/** A client port for ten nodes, whose Kiwi and Raft ports are free too. */
 async function freePort() {
   for (let port = 7100; ; port += 10) {
-    const needed = [0, 1000, 10_000].flatMap((offset) => [...Array(8).keys()].map((node) => port + offset + node));
+    const needed = [0, 1000, 10_000].flatMap((offset) => [...Array(10).keys()].map((node) => port + offset + node));
     if ((await Promise.all(needed.map(isFree))).every(Boolean)) return port;
   }
 }
@@ -100,7 +100,7 @@ export class Demo {
 
   /**
    * Starts a node that is not in the demo's cluster, and waits until it listens.
-   * @param {number} id From 4 to 8.
+   * @param {number} id From 4 to 10.
    * @param {string[]} flags
    */
   async startOther(id, flags) {
@@ -108,7 +108,8 @@ export class Demo {
     const http = `127.0.0.1:${port + 1000}`;
     this.#environment = { ...process.env, RAFT_PROXY_CLUSTER_SECRET: readFileSync(join(this.dir, 'secret'), 'utf8') };
     const { pid = NaN } = this.spawn(program('raft-proxy'), [
-      'serve', '--until-stdin-closes', '--node-id', `${id}`, '--node-data-dir', join(this.dir, `other${id}`),
+      'serve', '--until-stdin-closes', ...flags.includes('--cluster-size') ? [] : ['--node-id', `${id}`],
+      '--node-data-dir', join(this.dir, `other${id}`),
       '--listen-resp', `127.0.0.1:${port}`, '--listen-raft', this.raft(id), '--listen-http', http, ...flags,
     ]);
     this.#nodes.set(id, { port, pid, kiwiPid: NaN, url: `http://${http}/ui` });

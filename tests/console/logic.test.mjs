@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { formatReply, glob, unescaped } from '../../proxy/console/commands.mjs';
 import { bytes, duration, latency } from '../../proxy/console/format.mjs';
 import { axis, quantile, rate, sum } from '../../proxy/console/series.mjs';
 
@@ -39,4 +40,14 @@ test('values have their units', () => {
   assert.deepEqual([0, 512, 1536, 5 * 2 ** 30].map(bytes), ['0 B', '512 B', '1.5 KiB', '5 GiB']);
   assert.deepEqual([0.00025, 0.0123, 2.5].map(latency), ['250 µs', '12.3 ms', '2.5 s']);
   assert.deepEqual([-1, 59, 61, 3720, 90_000].map(duration), ['0 s', '59 s', '1 min', '1 h 2 min', '1 d 1 h']);
+});
+
+test('a pattern keeps the escapes of displayed keys and those of the glob', () => {
+  assert.equal(glob(String.raw`\xff\n\*\\n*`), String.raw`\xff\n\\*\\\\n*`);
+  assert.equal(glob('a\\'), 'a\\\\');
+  assert.equal(unescaped(String.raw`\xe2\x80\x8b\\x41\t%`), '\u200b\\x41\t%');
+});
+
+test('nested replies are laid out as in redis-cli', () => {
+  assert.equal(formatReply(['a"', [null, { integer: '1' }], []]), '1) "a\\""\n2) 1) (nil)\n   2) (integer) 1\n3) (empty array)');
 });

@@ -104,7 +104,7 @@ class Pod:
     def _supervise(self) -> bool:
         """Restarts containers and runs the probes. Returns whether it has ended because the pod is deleted."""
         spec, is_ready, has_started = self._spec["containers"][0], False, False
-        failures = {"readinessProbe": 0, "livenessProbe": 0}
+        failures = {kind: 0 for kind in ("readinessProbe", "livenessProbe") if kind in spec}
         self._report(is_ready)
         for turn in itertools.count():
             if self._kubelet.closing.wait(1):
@@ -118,7 +118,7 @@ class Pod:
                 if not container.runs():
                     self._kubelet.incidents.append(f"{self.name}: {name} exited with {container.stop()}")
                     container.start()
-            has_started = has_started or self._probe(spec, "startupProbe")
+            has_started = has_started or "startupProbe" not in spec or self._probe(spec, "startupProbe")
             for kind in (kind for kind in failures if has_started and turn % spec[kind]["periodSeconds"] == 0):
                 failures[kind] = 0 if self._probe(spec, kind) else failures[kind] + 1
                 has_failed = failures[kind] >= spec[kind]["failureThreshold"]

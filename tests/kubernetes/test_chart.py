@@ -27,6 +27,12 @@ class Rendering(unittest.TestCase):
         rendered = run("helm", "template", CHART, "--set", f"image.repository={PROXY_IMAGE}")
         self.assertIn(f'image: "{PROXY_IMAGE}:{version}"', rendered)
 
+    def test_secret_options_stay_out_of_the_config_map(self) -> None:
+        values = f"image.repository={PROXY_IMAGE},config.source.password=hush,config.backup.s3_secret_access_key=hush"
+        rendered = run("helm", "template", CHART, "--set", values)
+        self.assertNotIn("hush", rendered)
+        self.assertIn('"RAFT_PROXY_BACKUP_S3_SECRET_ACCESS_KEY":"aHVzaA=="', rendered)
+
     def test_bad_values_are_explained(self) -> None:
         for value, message in [
             ("image.repository=", "image.repository must be set"),
@@ -150,6 +156,56 @@ class Installed(unittest.TestCase):
         release.install("replicaCount=5")
         release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
         self.assertEqual(release.settle(5), ids)
+        self.finish(writer)
+
+    def restart_all(self, *values: str) -> None:
+        release = self.release
+        before = {pod.uid for pod in release.kubelet.pods.values()}
+        release.upgrade(*values)
+        release.kubectl("delete", "pods", "--all")
+        wait_for("new pods", lambda: not before & {pod.uid for pod in release.kubelet.pods.values()})
+
+    def execute(self, *args: str) -> None:
+        pods = self.release.kubelet.pods
+        wait_for("the container", lambda: [one for one in pods[f"{NAME}-0"].containers.values() if one.runs()])
+        done = pods[f"{NAME}-0"].containers["raft-proxy"].execute(["/usr/bin/raft-proxy", *args])
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_unsafe_rollouts_and_maintenance(self) -> None:
+        release = self.prepare("maintenance")
+        release.kubectl("create", "serviceaccount", "backups")
+        release.install("ipv6=true", "serviceAccountName=backups", "config.source.password=hush")
+        release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
+        release.settle(3)
+        self.assertIn("(secret)", release.ask(release.ready()[0], "CONFIG", "GET", "source.password"))
+        writer = self.start_writer()
+        writer.stop()
+        self.execute("backup", "/var/lib/raft-proxy/backup")
+        backup = (release.kubelet.pods[f"{NAME}-0"].volumes["data"] / "backup").read_bytes()
+        with self.assertRaisesRegex(RuntimeError, "use two upgrades"):
+            release.upgrade("replicaCount=2", "image.tag=other")
+        release.kubelet.unschedulable.add(f"{NAME}-0")
+        release.kubectl("delete", "pod", f"{NAME}-0")
+        for change in ("image.tag=other", "replicaCount=2"):
+            with self.assertRaisesRegex(RuntimeError, f"not ready: {NAME}-0"):
+                release.upgrade(change)
+        release.kubelet.unschedulable.clear()
+        release.settle(3)
+
+        release.kubectl("delete", "pvc", f"data-{NAME}-1", f"data-{NAME}-2", "--wait=false")
+        self.restart_all("maintenance=true")
+        self.execute("recover", "--unsafe")
+        self.restart_all("maintenance=false")
+        release.settle(3)
+        self.assertEqual(release.ask(release.ready()[0], "DEL", *writer.keys), str(len(writer.keys)))
+
+        release.kubectl("delete", "pvc", "--all", "--wait=false")
+        self.restart_all("maintenance=true")
+        self.execute("--version")
+        (release.kubelet.pods[f"{NAME}-0"].volumes["data"] / "backup").write_bytes(backup)
+        self.execute("restore", "/var/lib/raft-proxy/backup", "--cluster-size", "0")
+        self.restart_all("maintenance=false")
+        release.settle(3)
         self.finish(writer)
 
     def test_kiwi_with_tls_and_an_existing_secret(self) -> None:

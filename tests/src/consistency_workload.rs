@@ -92,11 +92,18 @@ impl ConsistencyWorkload {
 
     /// Waits until this many more writes were acknowledged.
     pub fn wait_for(&self, more: i64) {
-        let (start, target) = (Instant::now(), self.shared.acknowledged.load(Ordering::SeqCst) + more);
-        while self.shared.acknowledged.load(Ordering::SeqCst) < target {
-            assert!(start.elapsed() < Duration::from_secs(30), "the cluster does not answer writes");
-            assert!(self.readers.iter().all(|(_, reader)| !reader.is_finished()), "a reader has given up");
-            sleep(Duration::from_millis(5));
+        let acknowledged = || self.shared.acknowledged.load(Ordering::SeqCst);
+        let first = acknowledged();
+        for target in first + 1..=first + more {
+            let start = Instant::now();
+            while acknowledged() < target {
+                assert!(start.elapsed() < Duration::from_secs(30), "the cluster does not answer writes");
+                assert!(
+                    self.readers.iter().all(|(_, reader)| !reader.is_finished()),
+                    "a reader has given up"
+                );
+                sleep(Duration::from_millis(5));
+            }
         }
     }
 

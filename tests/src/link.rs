@@ -3,10 +3,10 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A bidirectional relay from its own port to a target port.
 pub struct Link {
@@ -40,6 +40,11 @@ const SENDER_BYTES: usize = 8;
 impl Link {
     /// Starts a relay to a loopback port, with no delay. It runs until the process exits.
     pub fn to(target: u16) -> Self {
+        Self::with_latency(target, Duration::ZERO)
+    }
+
+    /// Starts a relay that adds `latency` to each round trip. Unlike [`Self::delay`], that does not limit throughput.
+    pub fn with_latency(target: u16, latency: Duration) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let shared_delay = Arc::<Delay>::default();
@@ -53,6 +58,7 @@ impl Link {
                     continue;
                 }
                 let Ok(node) = TcpStream::connect(("127.0.0.1", target)) else { continue };
+                let _ = (peer.set_nodelay(true), node.set_nodelay(true));
                 let (from_peer, from_node) = (peer.try_clone().unwrap(), node.try_clone().unwrap());
                 let (delay, cut) = (Arc::clone(&delay), Arc::clone(&is_cut));
                 // Each connection has one sender, which the handshake identifies.
@@ -61,7 +67,7 @@ impl Link {
                 thread::spawn(move || {
                     let mut start = Vec::new();
                     let delay = || delay.of(sender.load(Ordering::Relaxed));
-                    pass(from_peer, node, delay, |said| {
+                    pass(from_peer, with_latency(node, latency), delay, |said| {
                         if start.len() < SENDER_AT + SENDER_BYTES {
                             start.extend_from_slice(said);
                             sender.store(sender_bit(&start), Ordering::Relaxed);
@@ -74,7 +80,7 @@ impl Link {
                 thread::spawn(move || {
                     pass(
                         from_node,
-                        peer,
+                        with_latency(peer, Duration::ZERO),
                         || Duration::ZERO,
                         |_| cut_to.load(Ordering::Relaxed) & receiver.load(Ordering::Relaxed) != 0,
                     );
@@ -119,20 +125,40 @@ fn sender_bit(start: &[u8]) -> u64 {
     id.map(u64::from_le_bytes).filter(|node| *node < 64).map_or(0, |node| 1 << node)
 }
 
+/// Writes to a connection, and returns whether it is still open. No bytes mean the end of the stream.
+type Sink = Box<dyn FnMut(&[u8]) -> bool>;
+
+fn with_latency(mut to: TcpStream, latency: Duration) -> Sink {
+    let mut write = move |bytes: &[u8]| {
+        if bytes.is_empty() { to.shutdown(Shutdown::Write) } else { to.write_all(bytes) }.is_ok()
+    };
+    if latency.is_zero() {
+        return Box::new(write);
+    }
+    let (sender, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
+    thread::spawn(move || {
+        in_transit.iter().all(|(sent, bytes)| {
+            thread::sleep(latency.saturating_sub(sent.elapsed()));
+            write(&bytes)
+        })
+    });
+    Box::new(move |bytes| sender.send((Instant::now(), bytes.to_vec())).is_ok())
+}
+
 fn pass(
     mut from: TcpStream,
-    mut to: TcpStream,
+    mut to: Sink,
     delay: impl Fn() -> Duration,
     mut is_cut: impl FnMut(&[u8]) -> bool,
 ) {
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(size @ 1..) = from.read(&mut buffer) {
         thread::sleep(delay());
-        if is_cut(&buffer[..size]) || to.write_all(&buffer[..size]).is_err() {
+        if is_cut(&buffer[..size]) || !to(&buffer[..size]) {
             break;
         }
     }
     // Either side may be gone already.
-    let _ = to.shutdown(Shutdown::Write);
+    to(&[]);
     let _ = from.shutdown(Shutdown::Read);
 }

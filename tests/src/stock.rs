@@ -63,9 +63,14 @@ impl Stock {
     pub fn start_program(program: &Path, flavor: Flavor, dir: TempDir, options: &[&str]) -> Self {
         let port = ports::free();
         let log = File::create(dir.path().join("server.log")).unwrap();
+        let is_redis_6 = Command::new(program)
+            .arg("--version")
+            .output()
+            .is_ok_and(|version| version.stdout.starts_with(b"Redis server v=6."));
         let process = Command::new(program)
             .args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""])
-            .args(["--repl-diskless-sync-delay", "0", "--enable-debug-command", "local"])
+            .args(["--repl-diskless-sync-delay", "0"])
+            .args(if is_redis_6 { &[][..] } else { &["--enable-debug-command", "local"] })
             .args(options)
             .current_dir(dir.path())
             .stderr(log.try_clone().unwrap())

@@ -65,7 +65,7 @@ expect OK SLOWLOG RESET
 expect OK DEBUG SLEEP 0
 test "$(redis-cli -p "$port" INFO commandstats | grep -c '^cmdstat_set:')" = 1
 test "$(redis-cli -p "$port" MEMORY USAGE greeting)" -gt 10
-test "$(redis-cli -p "$port" ROLE | head -1)" = master
+test "$(redis-cli -p "$port" ROLE | head -1)" = "$(redis-cli -p "$port" INFO replication | sed -n 's/^role:\([a-z]*\).*/\1/p')"
 test "$(redis-cli -p "$port" INFO server | grep -c '^tcp_port:')" = 1
 test "$(redis-cli -p "$port" --scan --pattern 'gree*')" = greeting
 seq 1 1000 | sed 's/.*/SET mass:& &/' | redis-cli -p "$port" --pipe | grep -q 'errors: 0, replies: 1000'

@@ -28,9 +28,26 @@ impl std::fmt::Debug for Client {
 impl Client {
     /// Trusts the CAs in `ca`, and presents the certificate and key in `own`, if given.
     pub fn new(ca: &Path, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        Self::trusting(files::authorities(ca)?, own)
+    }
+
+    /// Like [`Self::new`], with the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    pub fn with_system_authorities(own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        let mut authorities = rustls::RootCertStore::empty();
+        authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if authorities.is_empty() {
+            return Err(rustls::Error::General("the system has no CA certificates".to_owned()).into());
+        }
+        Self::trusting(authorities, own)
+    }
+
+    fn trusting(
+        authorities: impl Into<Arc<rustls::RootCertStore>>,
+        own: Option<(&Path, &Path)>,
+    ) -> Result<Self, TlsError> {
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_protocol_versions(versions(TlsVersion::V1_2))?
-            .with_root_certificates(files::authorities(ca)?);
+            .with_root_certificates(authorities);
         let config = match own {
             Some((chain, key)) => {
                 let (chain, key) = files::identity(chain, key)?;

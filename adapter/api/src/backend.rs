@@ -1,5 +1,7 @@
 //! How a storage is named, configured and opened.
 
+use std::ffi::OsString;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,6 +18,9 @@ pub trait Backend {
     /// Where the storage keeps its data.
     const LOCATION: Location = Location::Local;
 
+    /// The server that `raft-proxy demo` starts beside each node, for [`Location::External`].
+    const SERVER: Option<ServerProgram> = None;
+
     /// The content of `[storage.NAME]` in `cluster.conf`. A missing table counts as an empty one.
     type Settings: DeserializeOwned;
 
@@ -26,6 +31,17 @@ pub trait Backend {
     fn open_checkpoint(_path: &Path) -> Result<Option<Box<dyn Snapshot>>, StorageError> {
         Ok(None)
     }
+}
+
+/// How to start a storage server. By default, its executable is [`Backend::NAME`] in `PATH`.
+#[derive(Clone, Copy, Debug)]
+pub struct ServerProgram {
+    /// The server's name in messages.
+    pub title: &'static str,
+    /// The option of `demo` that names the executable, without its leading dashes.
+    pub flag: &'static str,
+    /// Prepares a directory for a server on a port of 127.0.0.1, and returns the command's arguments.
+    pub prepare: fn(&Path, u16) -> io::Result<Vec<OsString>>,
 }
 
 /// The settings of a backend that has no table of its own.

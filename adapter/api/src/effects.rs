@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use crate::keyspace::Kind;
 use crate::keyspace::MAX_DATABASES;
 use crate::reserved::RESERVED;
 
@@ -13,6 +14,8 @@ const MAX_ARGUMENTS: usize = 1024;
 /// Runs the command in its arguments, and ignores an error. A replica discards a whole transaction if it does not know
 /// one of its commands.
 const GUARD: &[u8] = b"redis.pcall(unpack(ARGV))";
+/// The script of [`Effects::push_module_command`]. The replica logs its errors.
+pub const MODULE_GUARD: &[u8] = b"redis.call(unpack(ARGV))";
 
 /// Why the effects of a run are incomplete. A replica then needs a full synchronization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +40,8 @@ pub struct Encoded {
     bytes: Bytes,
     /// Where the commands for field deadlines begin, and their numbers of arguments.
     field_commands: Vec<(usize, usize)>,
-    has_vector_sets: bool,
+    /// A bit for the code of each noted type.
+    kinds: u32,
 }
 
 impl Encoded {
@@ -46,9 +50,9 @@ impl Encoded {
         &self.bytes
     }
 
-    /// Whether a command writes to a vector set.
-    pub fn has_vector_sets(&self) -> bool {
-        self.has_vector_sets
+    /// The types that were passed to [`Effects::note_kind`].
+    pub fn kinds(&self) -> impl Iterator<Item = Kind> {
+        Kind::all().filter(|kind| self.kinds & 1 << kind.code() != 0)
     }
 
     /// How many commands set or clear a field's deadline.
@@ -87,7 +91,8 @@ pub struct Effects {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
-    has_vector_sets: bool,
+    /// A bit for the code of each noted type.
+    kinds: u32,
     database: Option<u8>,
     needs_multi: bool,
     gap: Option<Gap>,
@@ -156,6 +161,11 @@ impl Effects {
         }
     }
 
+    /// Adds a command that the replica may not know. It then fails alone, without the rest of its transaction.
+    pub fn push_module_command(&mut self, database: u8, command: &[&[u8]]) {
+        self.push(database, &[&[b"EVAL", MODULE_GUARD, b"0"], command].concat());
+    }
+
     /// Adds `name key arguments`, or extends the last command if it has the same name and key.
     pub fn extend(&mut self, database: u8, name: &'static str, key: &[u8], arguments: &[&[u8]]) {
         if !is_visible(database, key) || !self.admits(size(arguments)) {
@@ -205,7 +215,7 @@ impl Effects {
         self.field_commands.extend(other.field_commands.iter().map(|(start, count)| (start + shift, *count)));
         self.bytes.append(&mut other.bytes);
         self.state.database = other.state.database;
-        self.state.has_vector_sets |= other.state.has_vector_sets;
+        self.state.kinds |= other.state.kinds;
     }
 
     /// Ends the transaction, if a command has begun one.
@@ -221,9 +231,9 @@ impl Effects {
         self.marked = (self.bytes.len(), self.field_commands.len(), self.state);
     }
 
-    /// Notes that a command writes to a vector set, which not every replica supports.
-    pub fn note_vector_set(&mut self) {
-        self.state.has_vector_sets = true;
+    /// Notes that a command writes to a type that not every replica supports.
+    pub fn note_kind(&mut self, kind: Kind) {
+        self.state.kinds |= 1 << kind.code();
     }
 
     /// Rolls back to the savepoint set by `mark`.
@@ -243,7 +253,7 @@ impl Effects {
         let encoded = Encoded {
             bytes: self.bytes.into(),
             field_commands: self.field_commands,
-            has_vector_sets: self.state.has_vector_sets,
+            kinds: self.state.kinds,
         };
         self.state.gap.map_or(Ok(encoded), Err)
     }

@@ -48,7 +48,7 @@ pub use activity::Activity;
 pub use adapter::{
     Adapter, Detached, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating,
 };
-pub use backend::{Backend, Location, NoSettings, OpenContext};
+pub use backend::{Backend, Location, NoSettings, OpenContext, ServerProgram};
 pub use backoff::Backoff;
 pub use batch::{Batch, CommandBuffer};
 pub use cluster::{ClusterAccess, MemberIdentity};

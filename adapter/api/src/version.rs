@@ -103,3 +103,15 @@ pub const WITH_VECTOR_SETS: u16 = 6;
 pub const WITH_RDB_15: u16 = 6;
 /// `cjson` can mark arrays with a metatable.
 pub const WITH_ARRAY_METATABLE: u16 = 6;
+/// Bloom filters exist.
+pub const WITH_BLOOM_FILTERS: u16 = 6;
+/// `WATCH` notices a missing key that is created and deleted again.
+pub const WITH_MISSING_KEY_WATCHES: u16 = 6;
+/// `EVAL_RO` caches its script.
+pub const WITH_CACHED_READ_SCRIPTS: u16 = 6;
+/// JSON paths may compare several values and have a blank after `$`, and their functions are type-checked.
+pub const WITH_CHECKED_PATHS: u16 = 6;
+/// A cluster can follow a selection of its sources' keys.
+pub const WITH_SOURCE_SELECTION: u16 = 6;
+/// `ENTRIESREAD` is limited to the entries that were added.
+pub const WITH_BOUNDED_ENTRIES_READ: u16 = 6;

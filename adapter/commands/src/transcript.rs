@@ -52,6 +52,11 @@ fn shown(reply: &Reply) -> String {
             replies.sort();
             format!("~[{}]", replies.join(" "))
         }
+        Reply::Boolean(value) => if *value { "#t" } else { "#f" }.to_owned(),
+        Reply::Map(pairs) => {
+            let pairs: Vec<_> = pairs.iter().flat_map(|(name, value)| [shown(name), shown(value)]).collect();
+            format!("%[{}]", pairs.join(" "))
+        }
         Reply::ByProtocol(both) => format!("{} or {}", shown(&both.0), shown(&both.1)),
         other => format!("{other:?}"),
     }

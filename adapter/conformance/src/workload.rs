@@ -9,7 +9,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 /// The writes and the reads of each type, separated by commas.
-const GROUPS: [[&str; 2]; 9] = [
+const GROUPS: [[&str; 2]; 10] = [
     [
         "SET K V,SET K N PX T,APPEND K V,SETRANGE K T V,INCR K,SETBIT K T 1,GETDEL K",
         "GET K,GETRANGE K T T,STRLEN K",
@@ -35,6 +35,7 @@ const GROUPS: [[&str; 2]; 9] = [
         "XRANGE K - +,XREVRANGE K + - COUNT 2,XPENDING K g",
     ],
     ["JSON.SET K $ [1],JSON.ARRAPPEND K $ *,JSON.ARRPOP K", "JSON.GET K"],
+    ["BF.ADD K E,BF.MADD K *", "DUMP K"],
     [
         "VADD K VALUES 2 1 N E,VADD K VALUES 2 N 1 E SETATTR E,VSETATTR K E E,VREM K E",
         "VSIM K VALUES 2 1 2 WITHATTRIBS,VRANGE K - +,VINFO K",

@@ -157,7 +157,7 @@ impl Value {
             Kind::Set => Self::Set(BTreeSet::new()),
             Kind::SortedSet => Self::SortedSet(SortedSet::default()),
             Kind::Hash => Self::Hash(Hash::default()),
-            Kind::Stream | Kind::Json | Kind::VectorSet => {
+            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
                 Self::Stream(Stream { kind, len: 0, records: BTreeMap::new() })
             }
         }

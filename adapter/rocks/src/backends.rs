@@ -1,9 +1,13 @@
 //! The entries of both storages in the registry. Their options are in `[storage]` itself.
 
+use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
-use adapter_api::{Adapter, Backend, Location, NoSettings, OpenContext, OpenError, Snapshot, StorageError};
+use adapter_api::{
+    Adapter, Backend, Location, NoSettings, OpenContext, OpenError, ServerProgram, Snapshot, StorageError,
+};
 
 use crate::embedded::{EmbeddedAdapter, open_checkpoint};
 use crate::kiwi::KiwiAdapter;
@@ -24,9 +28,19 @@ impl Backend for EmbeddedAdapter {
 impl Backend for KiwiAdapter {
     const NAME: &str = "kiwi";
     const LOCATION: Location = Location::External;
+    const SERVER: Option<ServerProgram> =
+        Some(ServerProgram { title: "Kiwi", flag: "kiwi-bin", prepare: prepare_kiwi });
     type Settings = NoSettings;
 
     fn open(context: &OpenContext<'_>, _: NoSettings) -> Result<Arc<dyn Adapter>, OpenError> {
         Ok(Arc::new(Self::open(context.directory, context.options, context.sync_every_run)?))
     }
+}
+
+fn prepare_kiwi(dir: &Path, port: u16) -> io::Result<Vec<OsString>> {
+    let [config, data, logs] = ["kiwi.conf", "data", "logs"].map(|name| dir.join(name));
+    fs::create_dir_all(&data)?;
+    let (data, logs) = (data.display(), logs.display());
+    fs::write(&config, format!("port {port}\nbinding 127.0.0.1\ndata-dir {data}\nlog-dir {logs}\n"))?;
+    Ok(vec!["--config".into(), config.into()])
 }

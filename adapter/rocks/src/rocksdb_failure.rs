@@ -1,4 +1,5 @@
-//! What an error of RocksDB means to an operator. It tells the system's errors by their text only.
+//! Classifies RocksDB's errors. Only the kind `Corruption` means damage. RocksDB's C API has no `errno`, so the cause of
+//! an I/O error comes from its text.
 
 use std::path::Path;
 
@@ -17,24 +18,21 @@ pub enum Cause {
     Other,
 }
 
-/// Sorts an error.
+/// Classifies an error.
 pub fn cause(error: &rocksdb::Error) -> Cause {
-    sort(error.kind(), error.as_ref())
+    classify(error.kind(), error.as_ref())
 }
 
-fn sort(kind: rocksdb::ErrorKind, text: &str) -> Cause {
+fn classify(kind: rocksdb::ErrorKind, text: &str) -> Cause {
     let says = |what: &str| text.contains(what);
-    if says("No space left on device") || says("Disk quota exceeded") {
-        Cause::DiskFull
-    } else if says("lock file") || says("lock hold") {
-        Cause::Locked
-    } else if says("IO error") && !says("No such file") {
-        // RocksDB also reports corruption if it cannot open a file, for example for lack of descriptors.
-        Cause::Other
-    } else if kind == rocksdb::ErrorKind::Corruption
-        || kind == rocksdb::ErrorKind::InvalidArgument && says("does not exist")
-    {
+    // RocksDB wraps an I/O error in `Corruption` if it cannot open an intact file, for example for lack of descriptors.
+    let wraps_io_error = says("IO error: ") && !says("No such file");
+    if kind == rocksdb::ErrorKind::Corruption && !wraps_io_error {
         Cause::Damaged
+    } else if says("No space left on device") || says("Disk quota exceeded") {
+        Cause::DiskFull
+    } else if says("While lock file: ") || says("lock hold by current process") {
+        Cause::Locked
     } else {
         Cause::Other
     }
@@ -67,19 +65,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_by_what_rocksdb_says() {
+    fn only_the_error_kind_indicates_damage() {
         let appending = "IO error: No space left on device: While appending to file: /d/000004.log: No space left on device";
-        assert_eq!(sort(ErrorKind::IOError, appending), Cause::DiskFull);
+        assert_eq!(classify(ErrorKind::IOError, appending), Cause::DiskFull);
         let quota = "IO error: While open a file for appending: /d/000004.log: Disk quota exceeded";
-        assert_eq!(sort(ErrorKind::IOError, quota), Cause::DiskFull);
+        assert_eq!(classify(ErrorKind::IOError, quota), Cause::DiskFull);
         let lock = "IO error: While lock file: /d/LOCK: Resource temporarily unavailable";
-        assert_eq!(sort(ErrorKind::IOError, lock), Cause::Locked);
-        assert_eq!(sort(ErrorKind::Corruption, "Corruption: block checksum mismatch"), Cause::Damaged);
+        assert_eq!(classify(ErrorKind::IOError, lock), Cause::Locked);
+        assert_eq!(classify(ErrorKind::Corruption, "Corruption: block checksum mismatch"), Cause::Damaged);
         let unopened = "Corruption: IO error: While open a file: /d/000009.sst: Too many open files";
-        assert_eq!(sort(ErrorKind::Corruption, unopened), Cause::Other);
-        assert_eq!(sort(ErrorKind::IOError, "IO error: /Corruption: is damaged/1.sst"), Cause::Other);
-        let missing = "Invalid argument: /d: does not exist (create_if_missing is false)";
-        assert_eq!(sort(ErrorKind::InvalidArgument, missing), Cause::Damaged);
-        assert_eq!(sort(ErrorKind::IOError, "IO error: /d: Permission denied"), Cause::Other);
+        assert_eq!(classify(ErrorKind::Corruption, unopened), Cause::Other);
+        assert_eq!(classify(ErrorKind::IOError, "IO error: /Corruption: is damaged/1.sst"), Cause::Other);
+        let invalid = "Invalid argument: /d: does not exist";
+        assert_eq!(classify(ErrorKind::InvalidArgument, invalid), Cause::Other);
+        for path in ["/block files", "/IO error", "/Disk quota exceeded"] {
+            let text = format!("Corruption: block checksum mismatch in {path}/1.sst");
+            assert_eq!(classify(ErrorKind::Corruption, &text), Cause::Damaged, "{path}");
+        }
+        assert_eq!(classify(ErrorKind::IOError, "IO error: /d: Permission denied"), Cause::Other);
     }
 }

@@ -123,7 +123,7 @@ fn a_block_lost_or_moved_is_malformed() {
 #[test]
 fn malformed_records_inside_valid_blocks_are_rejected() {
     let bad: [(&str, &[&[u8]]); 7] = [
-        ("an unknown type", &[&[9, 0], &[0; 8], &[0; 4]]),
+        ("an unknown type", &[&[63, 0], &[0; 8], &[0; 4]]),
         ("a deadline without its flag", &[&[1, 0], &[1; 8], &[0; 4]]),
         ("an empty collection", &[&[3, 0], &[0; 8], &[0; 4], &[0]]),
         ("an over-long key", &[&[1, 0], &[0; 8], &[0xff; 4]]),

@@ -65,6 +65,16 @@ service:
 podDisruptionBudget:
   enabled: true
 
+# Listens on IPv6 as well as IPv4.
+ipv6: false
+# For example, an account with a role for S3.
+serviceAccountName: ""
+
+# The pods idle instead of serving, so that `kubectl exec` can run `recover` or `restore` on their volumes.
+maintenance: false
+# Skips the check that an upgrade keeps a majority running.
+allowUnsafeRollout: false
+
 clusterDomain: cluster.local
 nameOverride: ""
 fullnameOverride: ""

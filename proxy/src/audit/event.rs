@@ -35,6 +35,8 @@ pub enum Kind {
     Node,
     /// Records were dropped at this point in the log.
     Lost,
+    /// A command from the console that changes nothing.
+    Console,
 }
 
 impl Kind {
@@ -60,6 +62,7 @@ impl Kind {
             Self::Tls => "tls",
             Self::Node => "node",
             Self::Lost => "lost",
+            Self::Console => "console",
         }
     }
 }

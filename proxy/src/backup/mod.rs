@@ -9,6 +9,7 @@
 //! | [`archive`] | the destination with its passphrase |
 //! | [`timeline`] | which directory of the destination belongs to this cluster |
 //! | [`scheduler`] | what runs on a node: [`full`] backups and the [`log`] on the leader |
+//! | [`verify`] | restores the newest backup as a test |
 //! | [`status`] | what `INFO` and the metrics show |
 //! | [`reader`], [`replay`] | reading the log back, and applying it to a backup |
 //!
@@ -23,11 +24,14 @@ mod log;
 pub(crate) mod reader;
 pub(crate) mod replay;
 mod s3;
+#[cfg(test)]
+mod s3_tests;
 pub(crate) mod scheduler;
 mod segment;
 pub(crate) mod status;
 mod store;
 mod timeline;
+mod verify;
 
 pub(crate) use s3::download;
 

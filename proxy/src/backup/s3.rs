@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conf::backup::Backup;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::{ClientOptions, RetryConfig};
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
 
 use super::{Error, Result};
 
@@ -19,6 +19,7 @@ const ROLE_VARIABLES: [(&str, Key); 6] = [
 ];
 
 /// How requests are signed. Without keys, object_store would ask the metadata service, so that is a case of its own.
+#[derive(Clone)]
 pub(super) enum Credentials {
     Keys { id: String, secret: String, token: Option<String> },
     Instance,
@@ -64,25 +65,37 @@ impl Credentials {
     }
 }
 
-/// Builds a client with few retries: the caller retries, and reports the error meanwhile.
-pub(super) fn client(config: &Backup, bucket: &str, credentials: Credentials) -> Result<AmazonS3> {
+/// Builds a client that retries a request for this long.
+pub(super) fn client(
+    config: &Backup,
+    bucket: &str,
+    credentials: Credentials,
+    retry_timeout: Duration,
+) -> Result<AmazonS3> {
     let is_plain = config.s3_endpoint.starts_with("http://");
     let options = ClientOptions::new()
         .with_timeout_disabled()
         .with_allow_http(is_plain)
         .with_no_system_certificates(is_plain && matches!(credentials, Credentials::Keys { .. }));
-    let retry =
-        RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() };
+    let backoff = BackoffConfig {
+        init_backoff: Duration::from_millis(250),
+        max_backoff: Duration::from_secs(5),
+        base: 3.0,
+    };
+    let retry = RetryConfig { backoff, max_retries: 10_000, retry_timeout };
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_region(&config.s3_region)
         .with_client_options(options)
+        .with_virtual_hosted_style_request(config.s3_virtual_hosted)
+        .with_disable_bulk_delete(config.s3_single_deletes)
         .with_retry(retry);
     if !config.s3_endpoint.is_empty() {
+        let endpoint = endpoint(config, bucket);
         // object_store would panic at the first request.
-        url::Url::parse(&config.s3_endpoint).map_err(Error::because("backup.s3_endpoint"))?;
-        config.s3_endpoint.parse::<hyper::Uri>().map_err(Error::because("backup.s3_endpoint"))?;
-        builder = builder.with_endpoint(&config.s3_endpoint);
+        url::Url::parse(&endpoint).map_err(Error::because("backup.s3_endpoint"))?;
+        endpoint.parse::<hyper::Uri>().map_err(Error::because("backup.s3_endpoint"))?;
+        builder = builder.with_endpoint(endpoint);
     }
     let settings = match credentials {
         Credentials::Keys { id, secret, token } => {
@@ -92,6 +105,14 @@ pub(super) fn client(config: &Backup, bucket: &str, credentials: Credentials) ->
     };
     let given = settings.into_iter().filter_map(|(key, value)| Some((key, value?)));
     given.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build().map_err(Error::of)
+}
+
+/// object_store expects a virtual-hosted endpoint to name the bucket already.
+pub(super) fn endpoint(config: &Backup, bucket: &str) -> String {
+    match config.s3_endpoint.trim_end_matches('/').split_once("://") {
+        Some((scheme, host)) if config.s3_virtual_hosted => format!("{scheme}://{bucket}.{host}"),
+        _ => config.s3_endpoint.clone(),
+    }
 }
 
 /// Reads the object at an `s3://` URL, with the keys, the region and the endpoint of AWS's environment variables.

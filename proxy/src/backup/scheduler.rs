@@ -69,6 +69,9 @@ impl Prepared {
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(full::run(Arc::clone(&scheduler)));
+        if !config.backup.verify_interval.is_zero() {
+            tasks.spawn(super::verify::run(Arc::clone(&scheduler), config.node.data_dir.clone()));
+        }
         if scheduler.hold.is_some() {
             tasks.spawn(log::run(Arc::clone(&scheduler)));
         }

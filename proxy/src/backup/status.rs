@@ -23,6 +23,10 @@ pub(crate) struct Report {
     /// The error of the last attempt; empty after a success.
     pub(super) backup_error: String,
     pub(super) log_error: String,
+    /// When a test restore last succeeded, when one was last tried, and why that one failed.
+    pub(super) verified_ms: u64,
+    pub(super) verify_attempt_ms: u64,
+    pub(crate) verify_error: String,
 }
 
 impl Report {
@@ -92,6 +96,8 @@ impl Status {
         metrics::gauge!("raft_proxy_backup_failing").set(u8::from(!report.error().is_empty()));
         metrics::gauge!("raft_proxy_backup_archived_index").set(report.archived_index as f64);
         metrics::gauge!("raft_proxy_backup_log_lag_seconds").set(report.log_lag_seconds(config) as f64);
+        metrics::gauge!("raft_proxy_backup_last_verified_timestamp_seconds")
+            .set(report.verified_ms as f64 / 1000.0);
         metrics::gauge!("raft_proxy_backup_log_gaps").set(report.gaps as f64);
     }
 }

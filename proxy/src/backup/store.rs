@@ -3,16 +3,18 @@
 //! All calls block. They run on a dedicated runtime, so that a hung destination does not affect clients.
 
 use std::io::{self, Read, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use conf::backup::{Backup, Destination};
 use futures_util::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use object_store::aws::AmazonS3;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt};
 use tokio::runtime::{Builder, Runtime};
 
 use super::s3::{self, Credentials};
@@ -23,6 +25,12 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const MIN_BYTES_PER_SECOND: usize = 64 << 10;
 /// How long a listing, or the assembly of an upload's parts, may take.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long S3 requests are retried. The scheduler repeats a small request itself, and reports the error meanwhile.
+const SHORT_RETRIES: Duration = Duration::from_secs(4);
+/// The same for the parts of a transfer, whose failure would discard the others.
+const LONG_RETRIES: Duration = Duration::from_secs(300);
+/// The pause before a download resumes.
+const RESUME_PAUSE: Duration = Duration::from_millis(500);
 /// The size of an upload's parts, unless that would make more of them than S3 accepts (10,000).
 const PART_BYTES: usize = 8 << 20;
 const MAX_PARTS: u64 = 9_000;
@@ -32,6 +40,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 /// A blocking client for the backup destination.
 pub(super) struct Store {
     objects: Box<dyn ObjectStore>,
+    /// The same bucket with [`LONG_RETRIES`]; `None` for a directory.
+    retrying: Option<AmazonS3>,
     prefix: Path,
     directory: Option<PathBuf>,
     secrets: Vec<String>,
@@ -49,6 +59,7 @@ pub(super) struct Listing {
 impl Store {
     /// Checks the settings. Does not contact the destination.
     pub(super) fn new(config: &Backup) -> Result<Self> {
+        let mut retrying = None;
         let (objects, prefix, directory, secrets): (Box<dyn ObjectStore>, _, _, _) = match config
             .destination()
         {
@@ -61,11 +72,12 @@ impl Store {
             Some(Destination::S3 { bucket, prefix }) => {
                 let credentials = Credentials::of(config)?;
                 let secrets = credentials.secrets();
-                let client = s3::client(config, bucket, credentials)?;
+                retrying = Some(s3::client(config, bucket, credentials.clone(), LONG_RETRIES)?);
+                let client = s3::client(config, bucket, credentials, SHORT_RETRIES)?;
                 (Box::new(client), Path::parse(prefix).map_err(Error::of)?, None, secrets)
             }
         };
-        Ok(Self { objects, prefix, directory, secrets, runtime: None })
+        Ok(Self { objects, retrying, prefix, directory, secrets, runtime: None })
     }
 
     /// Starts the runtime.
@@ -88,19 +100,36 @@ impl Store {
 
     pub(super) fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         let path = self.path(name)?;
-        self.run(timeout_for(bytes.len()), self.objects.put(&path, bytes.into())).map(drop)
+        self.run(timeout_for(bytes.len()), self.objects.put(&path, bytes.into()))?;
+        self.share(name);
+        Ok(())
     }
 
     /// Starts a multipart upload of about `length` bytes.
     pub(super) fn upload(&self, name: &str, length: u64) -> Result<Upload<'_>> {
-        let parts = self.run(TIMEOUT, self.objects.put_multipart(&self.path(name)?))?;
+        let objects = self.retrying.as_ref().map_or(&*self.objects, |bucket| bucket);
+        let parts = self.run(TIMEOUT, objects.put_multipart(&self.path(name)?))?;
+        self.share(name);
         let part_bytes = PART_BYTES.max((length / MAX_PARTS) as usize);
-        Ok(Upload { store: self, parts, part: Vec::new(), part_bytes, is_complete: false })
+        Ok(Upload {
+            store: self,
+            name: name.to_owned(),
+            parts,
+            part: Vec::new(),
+            part_bytes,
+            is_complete: false,
+        })
     }
 
     pub(super) fn download(self: &Arc<Self>, name: &str) -> Result<Download> {
-        let chunks = self.run(TIMEOUT, self.objects.get(&self.path(name)?))?.into_stream();
-        Ok(Download { store: Arc::clone(self), chunks, chunk: Bytes::new() })
+        let found = self.run(TIMEOUT, self.objects.get(&self.path(name)?))?;
+        Ok(Download {
+            store: Arc::clone(self),
+            object: found.meta.clone(),
+            received: 0,
+            chunks: found.into_stream(),
+            chunk: Bytes::new(),
+        })
     }
 
     pub(super) fn delete(&self, names: &[String]) -> Result<()> {
@@ -136,6 +165,17 @@ impl Store {
         }
     }
 
+    /// Gives a file and its directories the group and the group permissions of the destination, so that the next leader
+    /// can use them under another user.
+    fn share(&self, name: &str) {
+        let Some(root) = &self.directory else { return };
+        for path in root.join(name).ancestors().take_while(|path| path != root) {
+            if let Err(error) = inherit_group(root, path) {
+                tracing::debug!(%error, path = %path.display(), "cannot pass on the group permissions");
+            }
+        }
+    }
+
     /// The directory is never created: it may be on a volume that is not mounted.
     fn path(&self, name: &str) -> Result<Path> {
         if let Some(directory) = self.directory.as_ref().filter(|directory| !directory.is_dir()) {
@@ -160,6 +200,18 @@ impl Drop for Store {
     }
 }
 
+fn inherit_group(root: &std::path::Path, path: &std::path::Path) -> io::Result<()> {
+    // Other members can write to the directory, so a link must not be followed.
+    let file = std::fs::File::options().read(true).custom_flags(nix::libc::O_NOFOLLOW).open(path)?;
+    let (root, own) = (root.metadata()?, file.metadata()?);
+    let mode = own.mode() | root.mode() & if own.is_dir() { 0o2070 } else { 0o060 };
+    if mode != own.mode() {
+        fchown(&file, None, Some(root.gid()))?;
+        file.set_permissions(std::fs::Permissions::from_mode(mode))?;
+    }
+    Ok(())
+}
+
 fn timeout_for(bytes: usize) -> Duration {
     TIMEOUT + Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64)
 }
@@ -174,6 +226,7 @@ fn causes(error: &object_store::Error) -> String {
 /// A file that is being written, one part at a time. Dropped before [`Self::complete`], it is discarded.
 pub(super) struct Upload<'a> {
     store: &'a Store,
+    name: String,
     parts: Box<dyn MultipartUpload>,
     part: Vec<u8>,
     part_bytes: usize,
@@ -185,12 +238,13 @@ impl Upload<'_> {
         self.send()?;
         self.store.run(LONG_TIMEOUT, self.parts.complete())?;
         self.is_complete = true;
+        self.store.share(&self.name);
         Ok(())
     }
 
     fn send(&mut self) -> Result<()> {
         let (part, parts) = (std::mem::take(&mut self.part), &mut self.parts);
-        self.store.run(timeout_for(part.len()), async { parts.put_part(part.into()).await })
+        self.store.run(timeout_for(part.len()) + LONG_RETRIES, async { parts.put_part(part.into()).await })
     }
 }
 
@@ -222,14 +276,42 @@ impl Drop for Upload<'_> {
 /// A file that is being read.
 pub(super) struct Download {
     store: Arc<Store>,
+    object: ObjectMeta,
+    received: u64,
     chunks: BoxStream<'static, object_store::Result<Bytes>>,
     chunk: Bytes,
+}
+
+impl Download {
+    /// Resumes a download from S3 by range, unless the object has changed or nothing arrives for [`LONG_RETRIES`].
+    fn next_chunk(&mut self) -> Result<Option<Bytes>> {
+        let deadline = Instant::now() + LONG_RETRIES;
+        loop {
+            match (self.store.run(TIMEOUT, self.chunks.try_next()), &self.store.retrying) {
+                (Err(error), Some(bucket)) if Instant::now() < deadline => {
+                    tracing::warn!(%error, offset = self.received, "a download is resumed");
+                    std::thread::sleep(RESUME_PAUSE);
+                    let rest = GetOptions::new()
+                        .with_range(Some(self.received..))
+                        .with_if_match(self.object.e_tag.clone());
+                    self.chunks = self
+                        .store
+                        .run(LONG_RETRIES + TIMEOUT, bucket.get_opts(&self.object.location, rest))?
+                        .into_stream();
+                }
+                (chunk, _) => {
+                    return chunk
+                        .inspect(|chunk| self.received += chunk.as_ref().map_or(0, Bytes::len) as u64);
+                }
+            }
+        }
+    }
 }
 
 impl Read for Download {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty() {
-            match self.store.run(TIMEOUT, self.chunks.try_next()).map_err(io::Error::other)? {
+            match self.next_chunk().map_err(io::Error::other)? {
                 Some(chunk) => self.chunk = chunk,
                 None => {
                     self.chunks = stream::empty().boxed();
@@ -265,6 +347,23 @@ mod tests {
             let mut read = Vec::new();
             store.download("file").unwrap().read_to_end(&mut read).unwrap();
             assert!(read == content[..length], "{length}");
+        }
+    }
+
+    #[test]
+    fn files_and_directories_inherit_the_group_permissions() {
+        nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o077));
+        for (root, of_directory, of_file) in
+            [(0o2775, 0o2770, 0o660), (0o750, 0o750, 0o640), (0o700, 0o700, 0o600)]
+        {
+            let directory = tempfile::tempdir().unwrap();
+            std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(root)).unwrap();
+            let store = store_in(&directory);
+            store.put("timeline/log/a", vec![1]).unwrap();
+            store.upload("timeline/backups/b", 0).unwrap().complete().unwrap();
+            let mode = |name| directory.path().join(name).metadata().unwrap().mode() & 0o7777;
+            assert_eq!(["timeline", "timeline/log", "timeline/backups"].map(mode), [of_directory; 3]);
+            assert_eq!(["timeline/log/a", "timeline/backups/b"].map(mode), [of_file; 2]);
         }
     }
 

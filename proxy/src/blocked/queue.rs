@@ -148,7 +148,7 @@ impl Queue {
         }
         self.has_waiters.store(!inner.waiters.is_empty(), Ordering::Release);
         drop(inner);
-        // Pairs with `Listeners::tell`: a concurrent push is either visible now or reported as an event.
+        // Pairs with `Listeners::deliver`: a concurrent push is either visible now or reported as an event.
         fence(Ordering::SeqCst);
         self.ready.notify_one();
         self.try_node_again(node);

@@ -34,7 +34,7 @@ impl Readers {
         }
         self.has_any.store(true, Ordering::Release);
         drop(by_key);
-        // Pairs with `Listeners::tell`: a concurrent write is either visible to the next read or reported as an event.
+        // Pairs with `Listeners::deliver`: a concurrent write is either visible to the next read or reported as an event.
         fence(Ordering::SeqCst);
     }
 

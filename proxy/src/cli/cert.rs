@@ -27,13 +27,9 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(PathBuf))
                 .help("The output directory; an existing CA in it signs the new certificates"),
         )
-        .arg(
-            Arg::new("node")
-                .long("node")
-                .value_name("ID=HOST[,HOST]")
-                .action(ArgAction::Append)
-                .help("A node, with the host names and addresses at which it is reached; may be repeated"),
-        )
+        .arg(Arg::new("node").long("node").value_name("[ID=]HOST[,HOST]").action(ArgAction::Append).help(
+            "A node's host names and addresses, and its id unless cluster.size assigns it; may be repeated",
+        ))
         .arg(
             Arg::new("client")
                 .long("client")
@@ -61,21 +57,27 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             .map_err(Failure::because(format!("no certificate for {name}")))?;
         write(dir, name, &issued)
     };
-    for (id, hosts) in &nodes {
-        issue(&format!("node-{id}"), hosts, Some(*id))?;
+    let stem = |(id, hosts): &(Option<u64>, Vec<String>)| {
+        format!("node-{}", id.map_or_else(|| hosts[0].clone(), |id| id.to_string()))
+    };
+    for node @ (id, hosts) in &nodes {
+        issue(&stem(node), hosts, *id)?;
     }
     for name in &clients {
         issue(name, &[], None)?;
     }
     let (dir, client) = (dir.display(), clients.first().map_or(CLIENT, String::as_str));
-    println!("Certificates are in {dir}. For node N, in its cluster.conf:\n");
+    println!("Certificates are in {dir}. For the node with the id or first host N, in its cluster.conf:\n");
     println!("[tls]\nmode = \"require\"");
     println!(
         "cert_file = \"{dir}/node-N.pem\"\nkey_file = \"{dir}/node-N-key.pem\"\nca_file = \"{dir}/{AUTHORITY}.pem\"\n"
     );
     println!("[tls_raft]\nmode = \"require\"\n");
+    println!("# Browsers and probes have no client certificate.");
+    println!("[tls_http]\nmode = \"require\"\nclient_auth = \"off\"\n");
+    let host = nodes.first().map_or("HOST", |(_, hosts)| &hosts[0]);
     println!(
-        "redis-cli --tls --cacert {dir}/{AUTHORITY}.pem --cert {dir}/{client}.pem --key {dir}/{client}-key.pem"
+        "redis-cli -h {host} -p 6400 --tls --cacert {dir}/{AUTHORITY}.pem --cert {dir}/{client}.pem --key {dir}/{client}-key.pem"
     );
     println!("Keep {AUTHORITY}-key.pem away from the nodes: anyone who has it can issue certificates.");
     Ok(())
@@ -106,10 +108,15 @@ pub(super) fn write(dir: &Path, name: &str, issued: &Issued) -> Result<(), Failu
     private::write(&certificate, &issued.certificate)
 }
 
-fn node(text: &str) -> Result<(u64, Vec<String>), Failure> {
-    let wanted = || Failure::Usage(format!("--node {text}: give ID=HOST, as in 1=10.0.0.1,node1.example"));
-    let (id, hosts) = text.split_once('=').ok_or_else(wanted)?;
-    let id = id.parse().ok().filter(|id| *id > 0).ok_or_else(wanted)?;
+fn node(text: &str) -> Result<(Option<u64>, Vec<String>), Failure> {
+    let wanted =
+        || Failure::Usage(format!("--node {text}: give ID=HOST or HOST, as in 1=10.0.0.1,node1.example"));
+    let (id, hosts) = match text.split_once('=') {
+        Some((id, hosts)) => (Some(id.parse().ok().filter(|id| *id > 0).ok_or_else(wanted)?), hosts),
+        // The host becomes a part of a file name.
+        None if text.contains('/') || text.parse::<u64>().is_ok() => return Err(wanted()),
+        None => (None, text),
+    };
     let hosts: Vec<String> = hosts.split(',').filter(|host| !host.is_empty()).map(str::to_owned).collect();
     if hosts.is_empty() { Err(wanted()) } else { Ok((id, hosts)) }
 }

@@ -26,8 +26,12 @@ impl Login {
     pub(super) fn of(args: &ArgMatches) -> Result<Self, Failure> {
         let file = |name: &str| args.get_one::<PathBuf>(name).map(PathBuf::as_path);
         let own = file("cert").zip(file("key"));
-        let tls = file("cacert").map(|ca| tls::client::Client::new(ca, own)).transpose();
-        let tls = tls.map_err(|error| Failure::Usage(error.to_string()))?;
+        let tls = match file("cacert") {
+            Some(ca) => Some(tls::client::Client::new(ca, own)),
+            None => (args.get_flag("tls") || own.is_some())
+                .then(|| tls::client::Client::with_system_authorities(own)),
+        };
+        let tls = tls.transpose().map_err(|error| Failure::Usage(error.to_string()))?;
         if args.value_source("password") == Some(ValueSource::CommandLine) {
             eprintln!("Warning: {}.", exposed::argument("--password", "RAFT_PROXY_LISTEN_PASSWORD"));
         }
@@ -35,7 +39,14 @@ impl Login {
         if let Some(cause) = text("password").as_deref().and_then(conf::lints::invisible_character) {
             eprintln!("Warning: the password {cause}.");
         }
-        Ok(Self { user: text("user"), password: text("password"), tls })
+        let password = match file("password-file") {
+            // A flag takes precedence over a variable.
+            Some(path) if args.value_source("password-file") > args.value_source("password") => {
+                Some(conf::secret_file::read(path).map_err(Failure::Usage)?)
+            }
+            _ => text("password"),
+        };
+        Ok(Self { user: text("user"), password, tls })
     }
 }
 

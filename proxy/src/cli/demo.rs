@@ -5,8 +5,8 @@
 
 mod console;
 mod directory;
-mod kiwis;
 mod process;
+pub(super) mod servers;
 
 use std::fs;
 use std::io::Write;
@@ -25,8 +25,8 @@ use nix::unistd::Pid;
 use raft::status::{MemberStatus, Role};
 
 use directory::{Directory, node_dir};
-use kiwis::Kiwi;
 use process::{ending, last_lines};
+use servers::{Executable, Server};
 
 use super::client::Login;
 use super::failure::Failure;
@@ -52,8 +52,8 @@ struct DemoNode {
 struct Demo {
     dir: PathBuf,
     nodes: Vec<DemoNode>,
-    /// Each node's Kiwi, with the Kiwi backend. They are stopped after the nodes.
-    kiwis: Vec<Kiwi>,
+    /// Each node's storage server, if the backend has one. They are stopped after the nodes.
+    servers: Vec<Server>,
     /// The HTTP port of each node.
     consoles: Vec<u16>,
     /// The connection settings for status queries.
@@ -72,12 +72,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let backend = args.get_one::<String>("backend").map(String::as_str).filter(|_| given("backend"));
     let (count, backend) = home.shape(nodes, backend)?;
     let port = *args.get_one::<u16>("port").unwrap_or(&6400);
-    let program = args.get_one::<PathBuf>("kiwi-bin").map(PathBuf::as_path);
-    let program = match (backend.as_str(), program) {
-        ("kiwi", program) => Some(kiwis::find(program)?),
-        (_, None) => None,
-        (_, Some(_)) => return Err(Failure::Usage("--kiwi-bin requires --backend kiwi".to_owned())),
-    };
+    let program = Executable::of(&backend, args)?;
     let stop = stop::flag()?;
     let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
     let certificates = args.get_flag("tls").then(|| make_certificates(home.path(), count)).transpose()?;
@@ -86,12 +81,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let mut demo = Demo {
         dir: home.path().to_owned(),
         nodes: Vec::new(),
-        kiwis: Vec::new(),
+        servers: Vec::new(),
         consoles,
         login: login.unwrap_or_default(),
         certificates,
     };
-    let outcome = demo.start(count, port, program.as_deref(), &stop).and_then(|()| demo.show(&stop));
+    let outcome = demo.start(count, port, program.as_ref(), &stop).and_then(|()| demo.show(&stop));
     stop_all(&mut demo.nodes);
     outcome
 }
@@ -101,15 +96,15 @@ impl Demo {
         &mut self,
         count: u16,
         port: u16,
-        program: Option<&Path>,
+        program: Option<&Executable>,
         stop: &AtomicBool,
     ) -> Result<(), Failure> {
         for id in (1..=count).filter(|_| program.is_some()) {
-            let (dir, port) = (node_dir(&self.dir, id), port + id - 1 + kiwis::PORT_OFFSET);
-            self.kiwis.extend(program.map(|program| Kiwi::start(program, &dir, port)).transpose()?);
+            let (dir, port) = (node_dir(&self.dir, id), port + id - 1 + servers::PORT_OFFSET);
+            self.servers.extend(program.map(|program| Server::start(program, &dir, port)).transpose()?);
         }
-        for kiwi in &mut self.kiwis {
-            kiwi.wait(stop)?;
+        for server in &mut self.servers {
+            server.wait(stop)?;
         }
         for id in 1..=count {
             self.nodes.push(start(&self.dir, id, port + id - 1)?);
@@ -126,7 +121,7 @@ impl Demo {
         }
         while !stop.load(Ordering::Relaxed) {
             note_ended(&mut self.nodes, &line)?;
-            note_ended_kiwis(&mut self.kiwis, &line)?;
+            note_ended_servers(&mut self.servers, &line)?;
             if !line.is_hidden() {
                 line.set_message(summary(&self.nodes, &self.login));
             }
@@ -144,14 +139,16 @@ impl Demo {
         println!("A cluster of {} runs in {}:", members.len(), self.dir.display());
         for (index, node) in self.nodes.iter().enumerate() {
             let role = if leader == Some(u64::from(node.id)) { "leader" } else { "follower" };
-            let kiwi = self.kiwis.get(index);
-            let kiwi = kiwi.map(|kiwi| format!("  its Kiwi 127.0.0.1:{}  pid {}", kiwi.port, kiwi.pid()));
+            let server = self.servers.get(index);
+            let server = server.map(|server| {
+                format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.pid())
+            });
             println!(
                 "  node {}  127.0.0.1:{}  {role:8}  pid {}{}",
                 node.id,
                 node.port,
                 node.child.id(),
-                kiwi.unwrap_or_default()
+                server.unwrap_or_default()
             );
         }
         let first = self.nodes.first().map_or(6400, |node| node.port);
@@ -166,10 +163,10 @@ impl Demo {
         println!("Try:");
         println!("  redis-cli{tls} -p {first} SET greeting hello");
         println!("  redis-cli{tls} -p {last} GET greeting");
-        if let Some(kiwi) = self.kiwis.last() {
+        if let Some(server) = self.servers.last() {
             println!(
-                "  redis-cli -p {} GET greeting    (what is on that Kiwi; write through the nodes only)",
-                kiwi.port
+                "  redis-cli -p {} GET greeting    (what is on that {}; write through the nodes only)",
+                server.port, server.title
             );
         }
         println!("  raft-proxy status{tls} --addr 127.0.0.1:{first}");
@@ -177,11 +174,11 @@ impl Demo {
     }
 }
 
-/// The ports for clients, Raft and Kiwis, if all are free.
-fn check_ports(count: u16, port: u16, with_kiwis: bool) -> Result<Vec<u16>, Failure> {
+/// The ports for clients, Raft and storage servers, if all are free.
+fn check_ports(count: u16, port: u16, with_servers: bool) -> Result<Vec<u16>, Failure> {
     let mut ports = Vec::new();
-    let kiwis = with_kiwis.then_some(kiwis::PORT_OFFSET);
-    for offset in [Some(0), Some(RAFT_PORT_OFFSET), kiwis].into_iter().flatten() {
+    let servers = with_servers.then_some(servers::PORT_OFFSET);
+    for offset in [Some(0), Some(RAFT_PORT_OFFSET), servers].into_iter().flatten() {
         for port in port + offset..port + offset + count {
             TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
                 Failure::Usage(format!("port {port}: {error}; choose others with --port"))
@@ -227,9 +224,10 @@ fn write_configs(
             port + id - 1,
             port + RAFT_PORT_OFFSET + id - 1,
             members.join(", "),
-            match backend {
-                "kiwi" => format!("address = \"127.0.0.1:{}\"\n", port + id - 1 + kiwis::PORT_OFFSET),
-                _ => String::new(),
+            if adapter::servers().any(|(name, _)| name == backend) {
+                format!("address = \"127.0.0.1:{}\"\n", port + id - 1 + servers::PORT_OFFSET)
+            } else {
+                String::new()
             },
         );
         let text = text + &certificates.map(|dir| encryption(dir, id)).unwrap_or_default();
@@ -371,11 +369,11 @@ fn note_ended(nodes: &mut [DemoNode], line: &ProgressBar) -> Result<(), Failure>
     Ok(())
 }
 
-fn note_ended_kiwis(kiwis: &mut [Kiwi], line: &ProgressBar) -> Result<(), Failure> {
-    for kiwi in kiwis {
-        if let Some(status) = kiwi.poll_exit()? {
-            let (port, ending, again) = (kiwi.port, ending(status), kiwi.command());
-            line.suspend(|| println!("the Kiwi of port {port} {ending}; start it again with: {again}"));
+fn note_ended_servers(servers: &mut [Server], line: &ProgressBar) -> Result<(), Failure> {
+    for server in servers {
+        if let Some(status) = server.poll_exit()? {
+            let (title, port, ending, again) = (server.title, server.port, ending(status), &server.command);
+            line.suspend(|| println!("the {title} of port {port} {ending}; start it again with: {again}"));
         }
     }
     Ok(())

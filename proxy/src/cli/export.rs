@@ -18,8 +18,9 @@ use crate::backup::encryption::Passphrase;
 const BUFFER: usize = 256 * 1024;
 /// The values of `--for`. Redis before 8.8 refuses a file with short back lengths by its version number, but the two
 /// versions of Valkey 9 share theirs.
-const SERVERS: [(&str, Target, Option<BackLengths>); 11] = [
+const SERVERS: [(&str, Target, Option<BackLengths>); 12] = [
     ("redis-8", Target::Redis8, Some(Short)),
+    ("redis-6.2", Target::Redis62, Some(Long)),
     ("redis-7.0", Target::Redis70, Some(Long)),
     ("redis-7.4", Target::Redis74, Some(Long)),
     ("redis-8.0", Target::Redis8, Some(Long)),
@@ -48,6 +49,8 @@ pub(super) fn command() -> Command {
         .arg(
             Arg::new("from")
                 .long("from")
+                .visible_alias("addr")
+                .env(super::flags::ADDRESS)
                 .value_name("HOST:PORT")
                 .default_value("127.0.0.1:6400")
                 .help("Any node's client port"),
@@ -58,7 +61,7 @@ pub(super) fn command() -> Command {
                 .long("backup")
                 .value_name("FILE")
                 .value_parser(value_parser!(PathBuf))
-                .conflicts_with_all(["from", "without-quorum"])
+                .conflicts_with("without-quorum")
                 .help("Convert this backup instead of a running cluster"),
         )
         .arg(passphrase().requires("backup"))
@@ -70,7 +73,10 @@ pub(super) fn command() -> Command {
                 .value_parser(SERVERS.map(|(name, ..)| name))
                 .help("The server that will load the file; most files load on all of them"),
         )
-        .arg(flag("drop-field-ttls", "With --for redis-7.0, export hash fields without their expiry times"))
+        .arg(flag(
+            "drop-field-ttls",
+            "With --for redis-7.0 or older, export hash fields without their expiry times",
+        ))
         .arg(flag("force", "Replace FILE if it exists"))
         .arg(flag("without-quorum", "If the node has no quorum, export what it has"))
         .arg(json())
@@ -84,8 +90,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         SERVERS.into_iter().find(|(name, ..)| Some(*name) == given).unwrap_or(SERVERS[0]);
     let (force, drops) = (args.get_flag("force"), args.get_flag("drop-field-ttls"));
     let is_piped = path.as_os_str() == "-";
-    if drops && target.has_field_deadlines() {
-        return Err(Failure::Usage("--drop-field-ttls needs --for redis-7.0".to_owned()));
+    // clap would also count the environment variable as a conflict.
+    if args.contains_id("backup") && args.value_source("from") == Some(clap::parser::ValueSource::CommandLine)
+    {
+        return Err(Failure::Usage("--backup cannot be used with --from".to_owned()));
+    } else if drops && target.has_field_deadlines() {
+        return Err(Failure::Usage("--drop-field-ttls needs --for redis-7.0 or older".to_owned()));
     } else if is_piped && io::stdout().is_terminal() {
         return Err(Failure::Usage(
             "refusing to write an RDB file to a terminal; give a file name, or a pipe".to_owned(),
@@ -185,17 +195,27 @@ fn warn(summary: &Summary, drops: bool) {
 }
 
 fn report(plan: &Plan, server: &str, is_json: bool) -> String {
-    let servers = if plan.is_portable() { Target::ALL.map(Target::name).to_vec() } else { vec![server] };
+    let servers = if plan.is_portable() && server != Target::Redis62.name() {
+        Target::ALL.map(Target::name).to_vec()
+    } else {
+        vec![server]
+    };
     if is_json {
         let mut report = serde_json::json!(plan.summary());
         report["servers"] = servers.into();
         return report.to_string();
     }
-    let Summary { index, bytes, keys, databases, libraries, json_documents, .. } = plan.summary();
-    let module = match json_documents {
-        0 => String::new(),
-        count => format!(" The server needs the JSON module for {count} documents."),
-    };
+    let Summary { index, bytes, keys, databases, libraries, json_documents, bloom_filters, .. } =
+        plan.summary();
+    let needed = [("JSON", json_documents, "documents"), ("Bloom", bloom_filters, "filters")]
+        .into_iter()
+        .filter(|(_, count, _)| **count > 0);
+    let mut module: String = needed
+        .map(|(name, count, values)| format!(" The server needs the {name} module for {count} {values}."))
+        .collect();
+    if *bloom_filters > 0 && server == Target::Valkey9.name() {
+        module += " Its `bf.bloom-memory-usage-limit` must exceed the largest filter.";
+    }
     format!(
         "Exported {keys} keys and {libraries} function libraries at log index {index}, in {bytes} bytes.\n\
          The file loads on {}, with `databases` set to at least {}.{module}",

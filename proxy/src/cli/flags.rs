@@ -8,23 +8,36 @@ use super::exposed;
 use super::failure::Failure;
 use crate::backup::encryption::Passphrase;
 
+/// The variable of `--addr` and its aliases.
+pub(super) const ADDRESS: &str = "RAFT_PROXY_ADDR";
+
 /// `--json`
 pub(super) fn json() -> Arg {
     Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print JSON")
 }
 
 /// `--user`, `--password`, and the same TLS flags as redis-cli.
-pub(super) fn login() -> [Arg; 6] {
+pub(super) fn login() -> [Arg; 7] {
     let file = |name: &'static str, help: &'static str| {
         Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help)
     };
     [
-        Arg::new("user").long("user").value_name("NAME").help("The user to log in as; `default` if omitted"),
+        Arg::new("user")
+            .long("user")
+            .env("RAFT_PROXY_USER")
+            .value_name("NAME")
+            .help("The user to log in as; `default` if omitted"),
         password(),
-        Arg::new("tls").long("tls").action(ArgAction::SetTrue).requires("cacert").help("Use TLS"),
-        file("cacert", "The CAs that verify the nodes' certificates; implies --tls"),
-        file("cert", "The client certificate").requires("key").requires("cacert"),
-        file("key", "Its private key").requires("cert"),
+        file("password-file", "A file with that password").env("RAFT_PROXY_LISTEN_PASSWORD_FILE"),
+        Arg::new("tls")
+            .long("tls")
+            .action(ArgAction::SetTrue)
+            .env("RAFT_PROXY_TLS")
+            .value_parser(clap::builder::BoolishValueParser::new())
+            .help("Use TLS, by default with the system's CAs"),
+        file("cacert", "The CAs that verify the nodes' certificates; implies --tls").env("RAFT_PROXY_CACERT"),
+        file("cert", "The client certificate; implies --tls").requires("key").env("RAFT_PROXY_CERT"),
+        file("key", "Its private key").requires("cert").env("RAFT_PROXY_KEY"),
     ]
 }
 
@@ -39,7 +52,15 @@ pub(super) fn passphrase() -> Arg {
 
 /// Reads the passphrase from `--passphrase-file`, if given.
 pub(super) fn read_passphrase(args: &ArgMatches) -> Result<Option<Passphrase>, Failure> {
-    let Some(path) = args.get_one::<PathBuf>("passphrase-file") else { return Ok(None) };
+    read_passphrase_or(args, None)
+}
+
+/// Like [`read_passphrase`], with a file to use if the flag is not given.
+pub(super) fn read_passphrase_or(
+    args: &ArgMatches,
+    configured: Option<&PathBuf>,
+) -> Result<Option<Passphrase>, Failure> {
+    let Some(path) = args.get_one::<PathBuf>("passphrase-file").or(configured) else { return Ok(None) };
     if exposed::is_open(path) {
         eprintln!("Warning: {}", exposed::file("the passphrase", path));
     }

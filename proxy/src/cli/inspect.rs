@@ -16,17 +16,6 @@ use super::flags::read_passphrase;
 use super::stream;
 use crate::telemetry::utc;
 
-const KINDS: [Kind; 8] = [
-    Kind::String,
-    Kind::List,
-    Kind::Set,
-    Kind::SortedSet,
-    Kind::Hash,
-    Kind::Stream,
-    Kind::Json,
-    Kind::VectorSet,
-];
-
 /// The warning for a backup that the node could not confirm to be up to date.
 pub(super) const WITHOUT_QUORUM: &str = "taken without a quorum: acknowledged writes may be missing";
 
@@ -86,9 +75,8 @@ impl Report {
             time_ms: header.applied.now_ms,
             keys: survey.key_count(),
             internal_keys: trailer.keys - survey.key_count(),
-            keys_by_type: KINDS
-                .iter()
-                .map(|kind| (kind.name(), keys.get(kind).copied().unwrap_or(0)))
+            keys_by_type: Kind::all()
+                .map(|kind| (kind.name(), keys.get(&kind).copied().unwrap_or(0)))
                 .collect(),
             keys_by_database: databases.clone(),
             items: trailer.items,

@@ -27,6 +27,8 @@ mod recover;
 mod reload;
 mod reset_access;
 mod restore;
+mod runtime;
+mod selection;
 mod serve;
 mod settings;
 mod status;
@@ -37,6 +39,7 @@ mod supervisor;
 use std::io::Write;
 use std::process::ExitCode;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
 pub use failure::{Failure, USAGE};
@@ -47,7 +50,7 @@ pub fn main() -> ExitCode {
     ExitCode::from(exit_code())
 }
 
-/// Runs the command line and exits. Unlike a return from `main`, that is safe while threads use RocksDB.
+/// Runs the command line and exits. Unlike a return from `main`, that is safe while a storage's threads run.
 pub fn run_and_exit() -> ! {
     // Only the `dist` profile aborts by itself. A node must not continue after one of its tasks has panicked.
     if cfg!(panic = "unwind") {
@@ -130,6 +133,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("archive", args)) => archive::run(args),
         Some(("export", args)) => export::run(args),
         Some(("migrate", args)) => migrate::run(args),
+        Some(("idle", _)) => stop::idle(),
         Some(("cert", args)) => cert::run(args),
         Some(("generate", args)) => generate::run(args, command()),
         Some(("import", args)) => import::run(args),
@@ -173,6 +177,7 @@ fn command() -> Command {
                 .arg(
                     Arg::new("addr")
                         .long("addr")
+                        .env(flags::ADDRESS)
                         .value_name("HOST:PORT")
                         .default_value("127.0.0.1:6400")
                         .help("Any node's client port"),
@@ -182,11 +187,16 @@ fn command() -> Command {
         )
         .subcommand(ctl::command())
         .subcommand(
+            Command::new("idle").about("Wait for SIGTERM, to keep a container running during maintenance"),
+        )
+        .subcommand(
             Command::new("backup")
                 .about("Write a snapshot of a running cluster to a file")
                 .arg(
                     Arg::new("from")
                         .long("from")
+                        .visible_alias("addr")
+                        .env(flags::ADDRESS)
                         .value_name("HOST:PORT")
                         .default_value("127.0.0.1:6400")
                         .help("Any node's client port"),
@@ -268,7 +278,7 @@ fn command() -> Command {
                         "PORT",
                         "6400",
                         "The first node's client port; other nodes use the next ports. Raft ports are 10000 \
-                         higher, Kiwi ports 1000",
+                         higher, storage server ports 1000",
                     )
                     .value_parser(value_parser!(u16).range(1024..=55000)),
                 )
@@ -288,20 +298,11 @@ fn command() -> Command {
                     Arg::new("backend")
                         .long("backend")
                         .value_name("KIND")
-                        .default_value("embedded")
-                        .value_parser(["embedded", "kiwi", "memory"])
+                        .default_value(conf::Storage::default().kind.name())
+                        .value_parser(PossibleValuesParser::new(adapter::names()))
                         .help("The storage; by default, the one in DIR"),
                 )
-                .arg(
-                    Arg::new("kiwi-bin")
-                        .long("kiwi-bin")
-                        .value_name("PATH")
-                        .value_parser(value_parser!(std::path::PathBuf))
-                        .help(
-                            "The Kiwi binary for --backend kiwi, started once for each node; by default, \
-                             the one in PATH",
-                        ),
-                ),
+                .args(demo::servers::options()),
         )
 }
 

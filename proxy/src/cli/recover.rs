@@ -27,11 +27,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
 }
 
 fn recover(config: &ClusterConfig) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(Failure::because("cannot start the runtime"))?;
-    let done = runtime.block_on(raft::recover::recover(config)).map_err(|error| match error {
-        RecoverError::SameCluster(_) => Failure::Usage(error.to_string()),
-        _ => Failure::Failed(error.to_string()),
+    let done = super::runtime::with(&mut tokio::runtime::Builder::new_current_thread(), |runtime| {
+        runtime.block_on(raft::recover::recover(config)).map_err(|error| match error {
+            RecoverError::SameCluster(_) => Failure::Usage(error.to_string()),
+            _ => Failure::Failed(error.to_string()),
+        })
     })?;
     private::restrict_directory(&config.node.data_dir);
     println!("Node {} is the only member of the new cluster {}.", done.node, done.new_cluster);

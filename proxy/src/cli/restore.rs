@@ -11,7 +11,7 @@ use raft::backup::Origin;
 use raft::restore::{Restore, RestoreError};
 
 use super::failure::Failure;
-use super::flags::read_passphrase;
+use super::flags::read_passphrase_or;
 use super::inspect::WITHOUT_QUORUM;
 use super::{private, settings, stream};
 use crate::audit::{Audit, Kind};
@@ -37,7 +37,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         );
         return Err(Failure::Usage(why));
     }
-    let passphrase = read_passphrase(args)?;
+    // An unencrypted backup needs no passphrase, whatever the configuration says.
+    let configured = config.backup.passphrase_file.as_ref().filter(|_| stream::open(path, None).is_err());
+    let passphrase = read_passphrase_or(args, configured)?;
     let (survey, length) = stream::check(path, passphrase.as_ref(), "checking")?;
     if Origin::of(&survey.header.applied.position).is_ok_and(|origin| origin.without_quorum) {
         eprintln!("Warning: {} was {WITHOUT_QUORUM}.", path.display());
@@ -87,10 +89,10 @@ fn failed(error: RestoreError) -> Failure {
 
 /// Installs the backup directly into the storage, because a standalone node loads no snapshot at startup.
 fn fill(config: &ClusterConfig, backup: impl Read + Send + 'static) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(Failure::because("cannot start the runtime"))?;
-    let _inside = runtime.enter();
-    let adapter = adapter::open(config).map_err(Failure::because("cannot open the storage"))?;
-    let filled = runtime.block_on(adapter.install(Box::new(backup)));
-    filled.map(drop).map_err(Failure::because("cannot fill the storage"))
+    super::runtime::with(&mut tokio::runtime::Builder::new_multi_thread(), |runtime| {
+        let _inside = runtime.enter();
+        let adapter = adapter::open(config).map_err(Failure::because("cannot open the storage"))?;
+        let filled = runtime.block_on(adapter.install(Box::new(backup)));
+        filled.map(drop).map_err(Failure::because("cannot fill the storage"))
+    })
 }

@@ -17,6 +17,7 @@ use raft::listener::LogLimiter;
 use raft::node::Node;
 use raft::observer::Observed;
 use tls::Refused;
+use tokio::runtime::Builder;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -24,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::failure::Failure;
 use super::preflight::Preflight;
-use super::{private, reload, settings, stop, supervisor};
+use super::{private, reload, runtime, settings, stop, supervisor};
 use crate::audit::{Audit, Event, Kind, Outcome};
 use crate::config::reload::Reloader;
 use crate::http::Http;
@@ -34,9 +35,6 @@ use crate::resources::descriptors::Descriptors;
 use crate::server::{DRAIN, Server};
 use crate::users::Pending;
 use crate::{metrics, telemetry};
-
-/// How long background tasks may take to finish after the node has shut down.
-const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a node may keep trying to join its cluster after its standard input closes.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,12 +97,10 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let listeners = bind(&loaded)?;
     descriptors.tell(&loaded.config);
     let threads = loaded.config.node.worker_threads();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
-    let runtime = runtime.map_err(Failure::because("cannot start the runtime"))?;
     let reloader = Arc::new(Reloader::within(descriptors, loaded, sources).beside(audit.clone()));
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     install_observers(&audit);
-    let served = runtime.block_on(async {
+    let node = async {
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
             served = serve(reloader, preflight, listeners, ports, descriptors, until_stdin_closes) => served,
@@ -116,11 +112,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             .note(of_node("the node stops", failure.as_deref().map_or(Outcome::Done, Outcome::Failed)))
             .await;
         served
-    });
-    audit.flush();
-    // Do not wait for a snapshot in progress: the next start removes the partial file.
-    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    served
+    };
+    runtime::with(Builder::new_multi_thread().worker_threads(threads), |runtime| {
+        let served = runtime.block_on(node);
+        audit.flush();
+        served
+    })
 }
 
 fn of_node<'a>(what: &'a str, outcome: Outcome<'a>) -> Event<'a> {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use raft::status::{MemberStatus, NodeStatus, Role};
+use raft::status::{MemberStatus, NodeStatus};
 use tabled::Tabled;
 use tabled::settings::Style;
 
 use super::client::{Client, Login};
 use super::failure::Failure;
+use crate::conditions::{Verdict, unavailability};
 
 #[derive(Tabled)]
 struct Row {
@@ -30,7 +31,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prints the status of all members.
 pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> {
     let address = args.get_one::<String>("addr").map_or("127.0.0.1:6400", String::as_str);
-    let members = ask(address, &Login::of(args)?, patience)?;
+    let Verdict { members, conditions } = ask_verdict(address, &Login::of(args)?, patience)?;
     if args.get_flag("json") {
         let text = serde_json::to_string_pretty(&members).map_err(Failure::because("cannot write JSON"))?;
         println!("{text}");
@@ -38,36 +39,9 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
         let last = members.iter().filter_map(|member| member.node.as_ref()).map(|node| node.last_log).max();
         let rows = members.iter().map(|member| row(member, last.unwrap_or(0)));
         println!("{}", tabled::Table::new(rows).with(Style::sharp()));
+        conditions.iter().for_each(|condition| println!("{condition}"));
     }
-    why_leaderless(&members).map_or(Ok(()), |why| Err(Failure::Unhealthy(why)))
-}
-
-/// Why the cluster is unavailable, if it has no leader with a majority.
-fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
-    let nodes = || members.iter().filter_map(|member| member.node.as_ref());
-    if nodes().any(|node| node.role == Role::Standalone) {
-        return None;
-    }
-    if nodes().any(|node| node.role == Role::Leader) {
-        // A leader keeps its role until it hears of a successor.
-        return missing_majority(members);
-    }
-    if nodes().all(|node| node.cluster_id.is_empty()) {
-        return Some("the node belongs to no cluster".to_owned());
-    }
-    let starting = nodes().find(|node| node.role == Role::Starting);
-    Some(starting.map_or_else(
-        || "there is no leader".to_owned(),
-        |node| format!("there is no leader: node {} is starting and waits for the other members", node.id),
-    ))
-}
-
-/// An error if too few voters have answered.
-pub(super) fn missing_majority(members: &[MemberStatus]) -> Option<String> {
-    let voters = members.iter().filter(|member| member.voter).count();
-    let reachable = members.iter().filter(|member| member.voter && member.node.is_some()).count();
-    (reachable * 2 <= voters)
-        .then(|| format!("{reachable} of {voters} voters are reachable: there is no majority"))
+    unavailability(&members).map_or(Ok(()), |condition| Err(Failure::Unhealthy(condition.message)))
 }
 
 /// The status of all members, as seen from one of them.
@@ -76,6 +50,18 @@ pub(super) fn ask(address: &str, login: &Login, patience: Duration) -> Result<Ve
     let text = client.text(&["RAFT.STATUS"])?;
     serde_json::from_str(&text)
         .map_err(Failure::because(format!("{address} returned a status in an unexpected format")))
+}
+
+/// Like [`ask`], with the conditions.
+pub(super) fn ask_verdict(address: &str, login: &Login, patience: Duration) -> Result<Verdict, Failure> {
+    match Client::connect(address, login, patience)?.text(&["RAFT.STATUS", "CONDITIONS"]) {
+        // Release 0.2.0 lacks the option.
+        Err(Failure::Failed(error)) if error.starts_with("ERR wrong number") => {
+            ask(address, login, patience).map(Verdict::of_members)
+        }
+        text => serde_json::from_str(&text?)
+            .map_err(Failure::because(format!("{address} returned a status in an unexpected format"))),
+    }
 }
 
 fn row(member: &MemberStatus, last: u64) -> Row {

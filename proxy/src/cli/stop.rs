@@ -11,7 +11,7 @@ use super::failure::Failure;
 /// The exit code of a command that was interrupted, as shells give it (128 + SIGINT).
 const INTERRUPTED: u8 = 130;
 
-/// Exits without running exit handlers. Those destroy RocksDB's static objects, which aborts the process if
+/// Exits without running exit handlers. Those destroy C++ static objects, which aborts the process if
 /// another thread is still using a database.
 pub(super) fn exit(code: u8) -> ! {
     signal_hook::low_level::exit(code.into())
@@ -32,6 +32,14 @@ impl Signals {
     /// Resolves on either signal, including one received earlier since construction.
     pub(super) async fn any(&mut self) {
         tokio::select! { _ = self.terminate.recv() => {}, _ = self.interrupt.recv() => {} }
+    }
+}
+
+/// `raft-proxy idle`
+pub(super) fn idle() -> Result<(), Failure> {
+    watch(|| exit(0))?;
+    loop {
+        std::thread::park();
     }
 }
 

@@ -28,8 +28,9 @@ const RETRY: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// A token is below 2^48.
 const TOKEN_BITS: u32 = 48;
-/// An adoption scans the storage twice, and for a while the log, the index and a snapshot each hold the data.
-const SCANS: u32 = 2;
+/// An adoption takes about three times as long as its dry run.
+const TIME_FACTOR: u32 = 3;
+/// For a while, the log, the index and a snapshot each hold the data.
 const COPIES: u64 = 3;
 
 /// Why an adoption failed.
@@ -99,7 +100,7 @@ pub async fn dry_run(handle: &Handle) -> Result<Reply, AdoptionError> {
     let fields = [
         ("keys", Reply::count(survey.keys)),
         ("bytes", Reply::count(survey.bytes)),
-        ("estimated_seconds", Reply::count((began.elapsed() * SCANS).as_secs() + 1)),
+        ("estimated_seconds", Reply::count((began.elapsed() * TIME_FACTOR).as_secs() + 1)),
         ("estimated_disk_bytes", Reply::count(survey.bytes * COPIES)),
         ("obstacles", Reply::Array(obstacles)),
     ];

@@ -1,4 +1,4 @@
-//! Reads the state that the proxies keep in [`SHARED_STATE`]. It uses sorted sets, whose reads never wait for Kiwi.
+//! Reads the state that the proxies keep in [`SHARED_STATE`]. It uses sorted sets, which are always read locally.
 
 use adapter::Reply;
 use adapter::keyspace::SHARED_STATE;

@@ -20,6 +20,9 @@ use crate::shared::Shared;
 use crate::stats::monitors;
 use crate::stats::slow_log::is_slow;
 
+/// A node without a majority keeps younger connections, so that clients with no other node do not reconnect in a loop.
+const MIN_AGE_TO_DISCONNECT: Duration = Duration::from_secs(5);
+
 /// A connection's client, session and server state. The client is registered until this is dropped.
 pub(crate) struct Caller {
     pub(crate) shared: Arc<Shared>,
@@ -101,8 +104,9 @@ impl Caller {
             return Ok(None);
         }
         let Unserved::Rejected(reason) = unserved else { return Err(Closed::Failed) };
-        if self.came_to_leader && !self.shared.handle.proxies().has_majority() {
-            // Sentinel clients look for the new leader only after losing their connection to the old one.
+        let is_due = self.came_to_leader || self.client.connected().elapsed() >= MIN_AGE_TO_DISCONNECT;
+        if is_due && !self.shared.handle.proxies().has_majority() {
+            // Sentinel clients, and the cluster client of ioredis, look for another node only after a disconnection.
             self.client.ask(Directive::Drain);
         }
         let code = if self.session.cluster_aware { "CLUSTERDOWN" } else { "LOADING" };

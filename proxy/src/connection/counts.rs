@@ -102,6 +102,6 @@ impl Counts {
         shown.commands += commands;
         shown.protocol = session.protocol;
         shown.queued = session.transaction.as_ref().map(|transaction| transaction.queued.len());
-        shown.watched = session.watched.keys.len();
+        shown.watched = session.watched.count;
     }
 }

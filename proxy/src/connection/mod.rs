@@ -14,6 +14,7 @@
 //! | [`classify`] | how an admitted command runs |
 //! | [`commands`] | runs it |
 //! | `write` | proposes writes to Raft and collects their replies |
+//! | [`in_process`] | runs the console's commands, without a socket |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
 //!
 //! The parts that own the state:
@@ -34,11 +35,13 @@ mod commands;
 mod counts;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub(crate) mod in_process;
 mod paused;
 mod pipeline;
 mod pushed_keys;
 mod replicating;
 mod routing;
+mod script_cache;
 mod serve;
 mod socket;
 mod store;
@@ -77,6 +80,10 @@ pub struct Connection<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// A connection that is registered as `client`. It leaves the registry and frees its slot when it is dropped.
     pub fn new(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Slot) -> Self {
+        Self::with_slot(shared, client, stream, Some(slot))
+    }
+
+    fn with_slot(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Option<Slot>) -> Self {
         Self {
             caller: Caller::new(shared, client),
             socket: Socket::new(stream, slot),

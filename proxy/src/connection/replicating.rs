@@ -15,7 +15,7 @@ use super::closed::Closed;
 use super::socket::{Event, Socket};
 use crate::clients::Directive;
 use crate::replicas::Replica;
-use crate::replicas::handshake::FullSync;
+use crate::replicas::handshake::{Start, Synchronization};
 use crate::replicas::transfer::{Part, Transfer};
 use crate::resp::Requests;
 use crate::resp::lookup::find;
@@ -60,23 +60,37 @@ struct Link<'a, S> {
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send>(
     caller: &mut Caller,
     socket: &mut Socket<S>,
-    sync: FullSync,
+    sync: Synchronization,
 ) -> Result<Infallible, Closed> {
-    let FullSync { snapshot, target, scope, joined, acknowledges } = sync;
-    let (address, index, now) = (caller.client.address, snapshot.index, Instant::now());
-    tracing::info!(%address, index, format = target.name(), "a full synchronization begins");
-    let backups = caller.shared.handle.backups().clone();
-    let transfer = Transfer::start(backups, snapshot, (target, scope), joined.is_some());
+    let Synchronization { start, target, scope, joined, acknowledges } = sync;
+    let (address, now) = (caller.client.address, Instant::now());
     let mut link = Link {
         caller,
         socket,
         replica: joined.as_ref().map(|joined| &*joined.replica),
         acknowledges,
-        snapshot_index: index,
-        phase: Phase::Preparing,
+        snapshot_index: 0,
+        phase: Phase::Streaming,
         heard: now,
         kept_alive: now,
         asked: None,
+    };
+    let transfer = match start {
+        Start::Snapshot(snapshot) => {
+            tracing::info!(%address, index = snapshot.index, format = target.name(), "a full synchronization begins");
+            (link.snapshot_index, link.phase) = (snapshot.index, Phase::Preparing);
+            Some(Transfer::start(
+                link.caller.shared.handle.backups().clone(),
+                snapshot,
+                (target, scope),
+                joined.is_some(),
+            ))
+        }
+        Start::Missed(bytes) => {
+            tracing::info!(%address, "a replica resumes its stream");
+            link.add_output(bytes);
+            None
+        }
     };
     let Err(closed) = link.run(transfer).await;
     if joined.is_some() || matches!(closed, Closed::Replication(_)) {
@@ -86,7 +100,7 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send>(
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
-    async fn run(&mut self, mut transfer: Transfer) -> Result<Infallible, Closed> {
+    async fn run(&mut self, mut transfer: Option<Transfer>) -> Result<Infallible, Closed> {
         let mut requests = Requests::default();
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -115,7 +129,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
                     Event::Sent => self.heard = Instant::now(),
                     Event::Asked => {}
                 },
-                part = transfer.next(), if wants_part => self.add_part(part.ok_or(Closed::Asked)?)?,
+                part = async { transfer.as_mut()?.next().await }, if wants_part => {
+                    self.add_part(part.ok_or(Closed::Asked)?)?;
+                }
                 _ = ticks.tick() => self.keep_alive()?,
             }
         }

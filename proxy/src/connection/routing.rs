@@ -15,7 +15,7 @@ use super::caller::Caller;
 pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<Reply> {
     let applies = match caller.shared.config.load().cluster.routing {
         Routing::Forward => false,
-        Routing::Redirect => true,
+        Routing::Redirect => !caller.session.is_in_process,
         Routing::Auto => caller.session.cluster_aware,
     };
     let is_routed = match spec.handler {

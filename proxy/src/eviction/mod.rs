@@ -13,9 +13,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use adapter::Spec;
-use adapter::command::Flags;
 use adapter::command::eviction::VERSION;
+use adapter::command::generic::NO_LFU;
+use adapter::command::{Flags, arg};
+use adapter::{Reply, Spec};
 use bytes::Bytes;
 use conf::{ClusterConfig, EvictionOrder, EvictionPolicy, Live};
 use raft::Handle;
@@ -150,6 +151,24 @@ impl Eviction {
             .for_each(|key| self.recent.push(usage::hash(database, key)));
     }
 
+    /// Under an LFU policy, replaces the storage's reply to `OBJECT FREQ`, because only the proxy counts accesses.
+    pub(crate) fn answer_frequency(&self, database: u8, args: &[&[u8]], reply: &mut Reply) {
+        if let [name, _, key] = args
+            && arg::is(name, "object")
+            && self.counts_accesses()
+            && *reply == NO_LFU.into()
+        {
+            let (_, count) = self.usage().of(usage::hash(database, key));
+            *reply = Reply::Integer(usage::logarithmic(count).into());
+        }
+    }
+
+    /// Whether the policy is LFU, which counts accesses even without a limit.
+    fn counts_accesses(&self) -> bool {
+        self.config.load().limits.eviction_policy.order() == Some(EvictionOrder::Lfu)
+            && self.handle.cluster_version() >= VERSION
+    }
+
     /// Records another node's usage report, and returns this node's verdict.
     pub(crate) fn respond(&self, hashes: &[u8]) -> Bytes {
         self.record(hashes);
@@ -201,16 +220,15 @@ impl Eviction {
         let tracked = metrics::gauge!("raft_proxy_eviction_tracked_keys");
         loop {
             let settings = self.settings();
-            let tracks =
-                settings.is_some_and(|it| matches!(it.order, EvictionOrder::Lru | EvictionOrder::Lfu));
+            let tracks = self.counts_accesses() || settings.is_some_and(|it| it.order == EvictionOrder::Lru);
             if self.tracks_usage.swap(tracks, Relaxed) && !tracks {
                 *self.usage() = Usage::default();
             }
             tracked.set(self.usage().entries() as f64);
-            let Some(settings) = settings else {
+            if settings.is_none() && !tracks {
                 self.idle().await;
                 continue;
-            };
+            }
             let (hashes, leader) = (self.recent.take(), self.leader());
             self.record(&hashes);
             let question = respondent::question(Topic::Eviction, &hashes);
@@ -232,7 +250,7 @@ impl Eviction {
                         .or(Some(Verdict::Admit))
                 }
             };
-            if let Some(verdict) = verdict {
+            if let Some((settings, verdict)) = settings.zip(verdict) {
                 self.publish(Some((settings, verdict)));
             }
             sleep(if verdict == Some(Verdict::Wait) { WAITING_INTERVAL } else { INTERVAL }).await;

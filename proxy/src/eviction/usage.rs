@@ -19,6 +19,12 @@ pub(super) fn hash(database: u8, key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, database.into())
 }
 
+/// The expected value of Redis's probabilistic counter after `count` accesses, with `lfu-log-factor 10`. It starts at 5,
+/// and step `n` takes `10 n + 1` accesses.
+pub(super) fn logarithmic(count: u32) -> u8 {
+    u8::try_from(5 + (4 + (16 + 20 * u64::from(count)).isqrt()) / 10).unwrap_or(u8::MAX)
+}
+
 /// Local key accesses since the last report. Lock-free; an access that races with a report may be lost.
 #[derive(Default)]
 pub(super) struct Recent {
@@ -118,6 +124,11 @@ mod tests {
         }
         assert_eq!((usage.of(1), usage.of(2)), ((0, 0), (60, 60)));
         assert!(usage.newer.capacity() < 1 << 19 && usage.older.capacity() < 1 << 19);
+    }
+
+    #[test]
+    fn frequency_has_the_scale_of_redis() {
+        assert_eq!([0, 1, 11, 12, 1000, 100_000, u32::MAX].map(logarithmic), [5, 6, 6, 7, 19, 146, 255]);
     }
 
     #[test]

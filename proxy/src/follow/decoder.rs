@@ -4,12 +4,14 @@ use std::io::{self, Read};
 use std::time::{Duration, Instant};
 
 use adapter::command::follow::{self, Link, Steps};
+use adapter::command::selection::Selection;
 use adapter::command::{self, arg, recent, replicated};
 use adapter::{Reply, aof, rdb};
 use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
 
 use super::receiver::PsyncReply;
+use super::selected;
 use super::spool;
 use crate::resp::client::{closed, read_line};
 
@@ -43,6 +45,7 @@ pub(super) struct Decoder {
     /// The index of the source, if it is one of several.
     pub(super) shard: Option<usize>,
     pub(super) batch: Steps,
+    pub(super) selection: Selection,
 }
 
 fn down(error: impl std::fmt::Display) -> Link {
@@ -66,14 +69,19 @@ impl Decoder {
             return Err(down(format!("expected a snapshot, and got: {header}")));
         };
         let mut snapshot = input.by_ref().take(length);
-        let mut commands = rdb::Commands::new(&mut snapshot);
+        let mut commands = rdb::Commands::new(&mut snapshot).skipping_unsupported();
         let mut flushed = Instant::now();
-        for (command, count) in commands.by_ref().zip(1..) {
+        for count in 1.. {
+            let command = commands.next();
+            for key in commands.take_skipped() {
+                selected::skip(&self.selection, key).map_err(Link::Stopped)?;
+            }
+            let Some(command) = command else { break };
             let (database, args) = command.map_err(|error| match error.is_interrupted() {
                 true => down(format!("the snapshot is incomplete: {error}")),
                 false => Link::Stopped(format!("the snapshot cannot be loaded: {error}")),
             })?;
-            self.batch.push(database, self.admit(database, args)?, Some(count));
+            self.batch.push(self.selection.target(database), self.admit(database, args)?, Some(count));
             if self.is_full() || flushed.elapsed() >= BATCH_AGE {
                 self.flush()?;
                 flushed = Instant::now();
@@ -117,7 +125,7 @@ impl Decoder {
             offset += parser.position();
             let is = |name: &str| args.first().is_some_and(|first| arg::is(first, name));
             let is_exec = is("exec");
-            let args = if is("multi") {
+            let mut args = if is("multi") {
                 transaction.get_or_insert_default();
                 Vec::new()
             } else if is("select") {
@@ -129,13 +137,18 @@ impl Decoder {
             } else {
                 self.admit(self.database, replicated::translate(args).unwrap_or_default())?
             };
+            let target = self.selection.target(self.database);
             if let Some(steps) = transaction.as_mut().filter(|_| !is_exec) {
-                steps.push(self.database, args, None);
+                steps.push(target, args, None);
                 check_size(steps.args(), steps.bytes())?;
                 continue;
             }
             if let Some(steps) = transaction.take() {
                 self.batch.append(steps);
+            }
+            if target != self.database && !args.is_empty() {
+                // The step with the offset must name the source's database, in which the stream resumes.
+                self.batch.push(target, std::mem::take(&mut args), None);
             }
             self.batch.push(self.database, args, Some(offset));
         }
@@ -159,13 +172,14 @@ impl Decoder {
 
     /// Checks a command against this node's options and the cluster version. Returns an empty one to skip it.
     fn admit(&self, database: u8, args: Vec<Bytes>) -> Result<Vec<Bytes>, Link> {
+        let args = selected::narrow(&self.selection, database, args).map_err(Link::Stopped)?;
         // Every primary of a Redis Cluster has the same libraries.
         let is_repeated =
             |name: &Bytes| self.shard.is_some_and(|index| index > 0) && arg::is(name, "function");
         if args.first().is_none_or(is_repeated) {
             return Ok(Vec::new());
         }
-        self.check_database(database)?;
+        self.check_database(self.selection.target(database))?;
         let call: smallvec::SmallVec<[&[u8]; 8]> = args.iter().map(|arg| &arg[..]).collect();
         check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
         let spec = follow::check(&call).map_err(Link::Stopped)?;
@@ -220,6 +234,7 @@ mod tests {
         drop(writer);
         let (pieces, mut received) = tokio::sync::mpsc::channel(8);
         let decoder = Decoder {
+            selection: Selection::default(),
             pieces,
             database: 0,
             databases: 1,

@@ -120,7 +120,7 @@ impl Session<'_> {
         let (connection, agreement) = self.connect(&state.setup).await?;
         let (is_full, offset, id) = (agreement.is_full, agreement.offset, agreement.replication_id.clone());
         let committed = Arc::new(AtomicU64::new(if is_full { 0 } else { offset }));
-        let pieces = self.start_threads(connection, agreement, &committed, state.sources.len())?;
+        let pieces = self.start_threads(connection, agreement, &committed, state)?;
         self.change(if is_full { Change::Load(id) } else { Change::Resume(offset, id) }).await?;
         self.source.link = Link::Up;
         let source = self.source.address();
@@ -155,9 +155,9 @@ impl Session<'_> {
         connection: Connection,
         agreement: PsyncReply,
         committed: &Arc<AtomicU64>,
-        sources: usize,
+        state: &State,
     ) -> io::Result<mpsc::Receiver<Decoded>> {
-        let config = self.shared.config.load();
+        let (config, sources) = (self.shared.config.load(), state.sources.len());
         let directory = config.node.data_dir.clone();
         let free = statvfs(&directory).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
         let (writer, reader) =
@@ -170,6 +170,7 @@ impl Session<'_> {
             cluster_version: self.shared.cluster_version(),
             shard: (sources > 1).then_some(self.index),
             batch: Steps::default(),
+            selection: state.selection.clone(),
         };
         let (named, committed) =
             (|name: &str| thread::Builder::new().name(name.to_owned()), Arc::downgrade(committed));

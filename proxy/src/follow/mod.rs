@@ -11,12 +11,14 @@
 //! | [`receiver`] | the handshake; then reads the socket and acknowledges offsets |
 //! | [`spool`] | buffers the stream, so that the source's output buffer does not overflow |
 //! | [`decoder`] | turns the snapshot and the stream into batches |
+//! | [`selected`] | leaves out the keys that are not selected |
 //! | [`password`] | encrypts the password for the replicated state |
 
 mod decoder;
 mod link;
 pub(crate) mod password;
 mod receiver;
+mod selected;
 mod spool;
 
 use std::sync::Arc;

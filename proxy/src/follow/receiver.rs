@@ -50,6 +50,8 @@ pub(super) fn handshake(
     connection.call(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
     // Otherwise Valkey writes an old RDB version, and fails on a hash with field deadlines. Redis refuses this.
     connection.call(&["REPLCONF", "version", VALKEY_VERSION])?;
+    // It overrides the version, so that another raft-proxy sends every type. Other servers ignore it.
+    connection.call(&["REPLCONF", "capa", adapter::export::Target::RaftProxy.name()])?;
     let reply = match source.offset() {
         Some(offset) => connection.call(&["PSYNC", &source.replication_id, &(offset + 1).to_string()])?,
         None => connection.call(&["PSYNC", "?", "-1"])?,

@@ -11,6 +11,7 @@ use hyper::{Method, Request, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::answer::Failure;
+use super::console::commands;
 
 /// The maximum size of a request body.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -21,8 +22,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
     pub(super) address: SocketAddr,
-    /// Candidate user names from the client certificate.
-    pub(super) certified: Vec<String>,
+    /// Candidate user names from the client certificate; `None` without a certificate.
+    pub(super) certified: Option<Vec<String>>,
 }
 
 /// A request whose body has arrived.
@@ -69,9 +70,10 @@ impl HttpRequest {
         self.headers.get(AUTHORIZATION)?.to_str().ok()
     }
 
-    /// The request as one audit line, with its query and body. No endpoint takes secrets in them.
+    /// The request as one audit line, with its query and body. The console's commands may hold secrets.
     pub(super) fn line(&self) -> String {
-        let (method, path, body) = (&self.method, &self.path, String::from_utf8_lossy(&self.body));
+        let (method, path) = (&self.method, &self.path);
+        let body = String::from_utf8_lossy(if path.starts_with(commands::PATH) { &[] } else { &self.body });
         let arguments: Vec<String> =
             self.arguments.iter().map(|(name, value)| format!(" {name}={value}")).collect();
         format!("{method} {path}{} {}", arguments.concat(), body.trim()).trim_end().to_owned()
@@ -133,7 +135,7 @@ impl HttpRequest {
             }
         }
         Self {
-            peer: Peer { address: ([127, 0, 0, 1], 1).into(), certified: Vec::new() },
+            peer: Peer { address: ([127, 0, 0, 1], 1).into(), certified: None },
             method: Method::POST,
             path: "/".to_owned(),
             arguments: Vec::new(),

@@ -67,7 +67,7 @@ pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Login {
 
 /// Authenticates a request by its client certificate.
 async fn certified(shared: &Shared, config: &ClusterConfig, call: &HttpRequest) -> Login {
-    let names = &call.peer.certified;
+    let names = call.peer.certified.as_deref().unwrap_or_default();
     if names.is_empty() {
         return Login::None;
     }
@@ -89,7 +89,7 @@ pub(super) fn admit(state: &State, call: &HttpRequest) -> Result<(), Failure> {
 }
 
 /// The listen address. With a wildcard address, only loopback clients count as local.
-fn at(config: &ClusterConfig) -> SocketAddr {
+pub(super) fn at(config: &ClusterConfig) -> SocketAddr {
     config.listen.http.unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)))
 }
 
@@ -100,12 +100,16 @@ pub(super) fn check(
     login: &Login,
     command: &[&str],
 ) -> Result<(), Failure> {
+    permits(&*actor(shared, call, login)?, command)
+}
+
+/// The user of a request for a change or for data. Without a password, the client must be local.
+pub(super) fn actor(shared: &Shared, call: &HttpRequest, login: &Login) -> Result<Arc<User>, Failure> {
     let config = shared.config.load();
     if protection::denies_changes(shared.users.is_open(&config), call.peer.address, at(&config)) {
         return Err(Failure::new(StatusCode::FORBIDDEN, protection::CHANGES_DENIED));
     }
-    let user = user(shared, login).ok_or_else(Failure::unauthorized)?;
-    permits(&user, command)
+    user(shared, login).ok_or_else(Failure::unauthorized)
 }
 
 /// The user whose permissions apply. Without valid credentials, that is `default` if it needs no password.

@@ -148,6 +148,13 @@ const ENDPOINTS: &[Endpoint] = &[
         command: &[],
         about: "what the console shows to the request's user",
     },
+    Endpoint {
+        path: console::commands::PATH,
+        method: "POST",
+        arguments: &[],
+        command: &[],
+        about: "runs the console's commands, each with its own permissions",
+    },
 ];
 
 /// Handles a request, turning any failure into an error response.
@@ -185,6 +192,9 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
     }
     let node = node(state)?;
     let login = credentials::login(node, call).await;
+    if endpoint.path == console::commands::PATH {
+        return console::commands::answer(node, call, &login).await;
+    }
     if let Err(failure) = admit_change(node, endpoint, call, &login) {
         audited::refused(node, call, &login, &failure).await;
         return Err(failure);
@@ -214,7 +224,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &HttpRequest) -> Result
         (_, "/") => index(),
         (_, "/livez") => probes::live(call),
         (_, "/readyz") => probes::ready(&state.node, call).await,
-        (_, "/metrics") => Ok(scrape(state)),
+        (_, "/metrics") => Ok(scrape(state).await),
         (_, "/metrics/history") => history::query(state, call).await,
         (_, "/config") => settings::config(state),
         ("GET", "/log-level") => settings::log_level(state),
@@ -274,10 +284,11 @@ fn index() -> Result<HttpResponse, Failure> {
     HttpResponse::json(&json!({ "endpoints": rows.collect::<Vec<_>>() }))
 }
 
-fn scrape(state: &State) -> HttpResponse {
+async fn scrape(state: &State) -> HttpResponse {
     tls::refresh();
     if let Some(shared) = state.node.get() {
         metrics::refresh(shared);
+        crate::conditions::publish(shared).await;
     }
     HttpResponse::typed(metrics::text::MEDIA_TYPE, metrics::text::render(&state.registry))
 }

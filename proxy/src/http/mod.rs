@@ -135,7 +135,7 @@ impl Http {
         let mut stream = self.tls.accept(stream);
         timeout(HEAD_TIMEOUT, stream.open()).await??;
         let by = self.state.config.load().tls_http.auth_clients_user;
-        let peer = Peer { address, certified: stream.users(by).unwrap_or_default() };
+        let peer = Peer { address, certified: stream.users(by) };
         let service = service_fn(|request| async {
             if !slot.prove() {
                 // The connection has been evicted, and is about to be closed.

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::{Failure, HttpResponse};
 use super::call::HttpRequest;
+use crate::conditions::{Condition, Verdict};
 use crate::local_commands::is_loading;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
@@ -45,7 +46,7 @@ struct Check {
 /// `/livez`: always passes, because a node exits by itself after a fatal Raft error.
 pub(super) fn live(call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let checks = [Check { name: "process", failure: None }];
-    Ok(report("livez", &checks, call.switch("verbose")?))
+    Ok(report("livez", &checks, &[], call.switch("verbose")?))
 }
 
 /// `/readyz`: with `timeout`, waits up to this long until all checks pass.
@@ -72,7 +73,11 @@ pub(super) async fn ready(node: &OnceLock<Arc<Shared>>, call: &HttpRequest) -> R
         checks.retain(|check| !excluded.contains(&check.name));
         let is_ready = checks.iter().all(|check| check.failure.is_none());
         if is_ready || Instant::now() + PAUSE > deadline {
-            return Ok(report("readyz", &checks, verbose));
+            let conditions = match node.get().filter(|_| verbose) {
+                Some(shared) => Verdict::new(shared, shared.members().await).await.conditions,
+                None => Vec::new(),
+            };
+            return Ok(report("readyz", &checks, &conditions, verbose));
         }
         sleep(PAUSE).await;
     }
@@ -90,20 +95,20 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
     let read = if excluded.contains(&"linearizable_read") { Ok(()) } else { read(shared).await };
     let read = read.err().map(|error| error.text().into_owned());
     let has_leader = status.role == Role::Standalone || status.leader.is_some();
-    let last = status.last_log;
-    let lag = last.saturating_sub(status.applied);
     let unless = |fine: bool, why: &dyn Fn() -> String| (!fine).then(why);
     vec![
         Check::new("started", None),
         Check::new("leader", unless(has_leader, &|| "this node knows no leader".to_owned())),
         Check::new("linearizable_read", read),
         Check::new("storage", unless(health.ok, &|| health.detail.clone())),
-        Check::new(
-            "applied_lag",
-            unless(lag <= MAX_LAG, &|| format!("{lag} entries up to {last} are not applied yet")),
-        ),
+        Check::new("applied_lag", excessive_lag(status.applied, status.last_log)),
         Check::new("loading", unless(!is_loading(shared).await, &|| "data is being adopted".to_owned())),
     ]
+}
+
+fn excessive_lag(applied: u64, last: u64) -> Option<String> {
+    let lag = last.saturating_sub(applied);
+    (lag > MAX_LAG).then(|| format!("{lag} entries up to {last} are not applied yet"))
 }
 
 async fn read(shared: &Shared) -> Result<(), ReadError> {
@@ -118,7 +123,7 @@ fn why_late(shared: &Shared) -> ReadError {
     if has_quorum && status.busy.duration().is_some() { ReadError::Busy } else { ReadError::NoQuorum }
 }
 
-fn report(probe: &str, checks: &[Check], verbose: bool) -> HttpResponse {
+fn report(probe: &str, checks: &[Check], conditions: &[Condition], verbose: bool) -> HttpResponse {
     let passed = checks.iter().all(|check| check.failure.is_none());
     if passed && !verbose {
         return HttpResponse::text(StatusCode::OK, "ok\n".to_owned());
@@ -130,7 +135,28 @@ fn report(probe: &str, checks: &[Check], verbose: bool) -> HttpResponse {
             Some(why) => format!("[-]{} failed: {}", check.name, why.replace(['\r', '\n'], " ")),
         })
         .collect();
+    // A probe needs no login, and a message may name keys or addresses.
+    lines.extend(
+        conditions
+            .iter()
+            .map(|Condition { name, severity, remedy, .. }| format!("[!]{name} {severity}: see {remedy}")),
+    );
+    lines.dedup();
     lines.push(format!("{probe} check {}\n", if passed { "passed" } else { "failed" }));
     let status = if passed { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     HttpResponse::text(status, lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_ready_up_to_the_lag_limit() {
+        let failure = "1001 entries up to 1006 are not applied yet".to_owned();
+        assert_eq!(
+            [0, 1004, 1005, 1006].map(|last| excessive_lag(5, last)),
+            [None, None, None, Some(failure)]
+        );
+    }
 }

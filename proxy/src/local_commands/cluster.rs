@@ -9,6 +9,7 @@ use raft::status::{NodeStatus, Role};
 use super::context::Context;
 use super::{help, nodes};
 use crate::cluster::adoption;
+use crate::conditions::Verdict;
 use crate::resp::errors::RespError;
 
 /// Runs a subcommand of `RAFT.CLUSTER`.
@@ -133,9 +134,16 @@ async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
 }
 
 /// `RAFT.STATUS`: the status of all members, as JSON.
-pub(super) async fn status(context: &Context<'_>) -> Outcome<Reply> {
+pub(super) async fn status(context: &Context<'_>, options: &[&[u8]]) -> Outcome<Reply> {
     let members = context.shared.handle.members().await;
-    let json = serde_json::to_vec(&members).map_err(|error| Stop::say(format!("ERR {error}")))?;
+    let json = match options {
+        [] => serde_json::to_vec(&members),
+        [option] if option.eq_ignore_ascii_case(b"conditions") => {
+            serde_json::to_vec(&Verdict::new(context.shared, members).await)
+        }
+        _ => return Err(adapter::command::text::wrong_arity("raft.status")),
+    };
+    let json = json.map_err(|error| Stop::say(format!("ERR {error}")))?;
     Ok(Reply::Bulk(json.into()))
 }
 

@@ -85,8 +85,7 @@ fn keys(args: &[&[u8]]) -> Outcome<Vec<(usize, &'static str)>> {
 /// What `COMMAND LIST` lists.
 enum Filter {
     All,
-    /// There are no modules.
-    None,
+    Module(Vec<u8>),
     Category(Vec<u8>),
     Pattern(Vec<u8>),
 }
@@ -95,7 +94,9 @@ impl Filter {
     fn parse(args: &[&[u8]]) -> Outcome<Self> {
         match *args {
             [] => Ok(Self::All),
-            [by, kind, _] if arg::is(by, "filterby") && arg::is(kind, "module") => Ok(Self::None),
+            [by, kind, name] if arg::is(by, "filterby") && arg::is(kind, "module") => {
+                Ok(Self::Module(name.to_vec()))
+            }
             [by, kind, name] if arg::is(by, "filterby") && arg::is(kind, "aclcat") => {
                 Ok(Self::Category(name.to_ascii_lowercase()))
             }
@@ -109,7 +110,9 @@ impl Filter {
     fn takes(&self, spec: &Spec, name: &[u8]) -> bool {
         match self {
             Self::All => true,
-            Self::None => false,
+            Self::Module(asked) => super::modules::MODULES
+                .iter()
+                .any(|(module, _, group)| module.as_bytes() == asked && *group == spec.group),
             // The names in the table begin with an @, those in the filter do not.
             Self::Category(category) => {
                 spec.categories().iter().any(|name| name.as_bytes()[1..] == **category)

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::client;
 use super::context::Context;
+use crate::local_commands::sentinel::RedisRole;
 use crate::resp::Protocol;
 use crate::session::Session;
 use crate::users::{Credentials, Place, Reason};
@@ -121,12 +122,15 @@ fn greeting(context: &Context<'_>) -> Reply {
         (text("proto"), Reply::Integer(i64::from(context.session.protocol.number()))),
         (text("id"), Reply::count(context.client.id)),
         (text("mode"), text(context.mode())),
-        // Any node with a majority accepts writes, so clients see it as a master.
         (
             text("role"),
-            text(if context.shared.handle.proxies().has_majority() { "master" } else { "replica" }),
+            text(if matches!(RedisRole::of(context.shared), RedisRole::Master(_)) {
+                "master"
+            } else {
+                "replica"
+            }),
         ),
-        (text("modules"), Reply::Array(Vec::new())),
+        (text("modules"), super::modules::list()),
     ])
 }
 

@@ -193,7 +193,7 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "DEMOTE <id> [FORCE]",
     "    Demote a voter to a learner.",
     "DETACH [<seconds>]",
-    "    Make this node's Kiwi usable on its own, and stop using it. Wait up to <seconds> for pending changes.",
+    "    Make this node's storage usable on its own, and stop using it. Wait up to <seconds> for pending changes.",
     "LIST",
     "    Return the members and their status.",
     "PROMOTE <id>",

@@ -21,6 +21,7 @@ pub(crate) mod in_log;
 pub(crate) mod info;
 mod login;
 mod migrate;
+mod modules;
 mod nodes;
 mod parameters;
 mod pause;
@@ -106,7 +107,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("raft.cluster", true) => cluster::run(context, found.spec.name, args).await,
         ("raft.node", true) => nodes::run(context, found.spec.name, args).await,
         ("raft.transfer_leader", _) => nodes::transfer(context, args).await,
-        ("raft.status", _) => cluster::status(context).await,
+        ("raft.status", _) => cluster::status(context, &args[1..]).await,
         ("raft.backend", _) => Ok(cluster::backend(context)),
         ("raft.digest", _) => cluster::digest(context, args).await,
         ("raft.session", true) if found.spec.name == "help" => Ok(help::reply(help::RAFT_SESSION)),

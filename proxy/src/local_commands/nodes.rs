@@ -7,7 +7,7 @@
 //! | `RAFT.NODE REPLACE id new-id addr:port [FORCE]` | the new node's id and the cluster's id, once the new node is a voter and the old one is removed |
 //! | `RAFT.NODE PROMOTE id` | `OK` once the node is a voter |
 //! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` once the node is a learner |
-//! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's Kiwi and what was exported, when that Kiwi is usable on its own |
+//! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's storage server and what was exported, when that server is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
 //! | `RAFT.NODE LIST` | a map for each member: its id, addresses, health and links to the other members |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` once the target is the leader |

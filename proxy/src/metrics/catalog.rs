@@ -35,7 +35,7 @@ pub enum Scope {
     Every,
     /// On the nodes of a cluster.
     Cluster,
-    /// On nodes with Kiwi storage.
+    /// On nodes whose storage is [external](adapter::Location::External). The name is that of earlier releases.
     Kiwi,
 }
 
@@ -61,7 +61,7 @@ const fn cluster(name: &'static str, kind: Kind, help: &'static str) -> Metric {
     Metric { scope: Scope::Cluster, ..every(name, kind, help) }
 }
 
-const fn kiwi(name: &'static str, kind: Kind, help: &'static str) -> Metric {
+const fn external(name: &'static str, kind: Kind, help: &'static str) -> Metric {
     Metric { scope: Scope::Kiwi, ..every(name, kind, help) }
 }
 
@@ -103,6 +103,7 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_last_comparison_time_seconds", Gauge, "When this node last completed a comparison of all content, as Unix time; 0 if it has not since its start."),
     cluster("raft_proxy_storage_repairs_total", Counter, "Completed rebuilds of this node's corrupt or diverged storage."),
     cluster("raft_proxy_forwarded_reads_total", Counter, "Reads that a peer has answered, because this node's storage could not."),
+    every("raft_proxy_condition", Gauge, "1 while this condition holds, as of the last scrape.").by(&["name", "severity", "remedy"]),
     cluster("raft_proxy_alarm", Gauge, "1 while this alarm is raised on this node.").by(&["name"]),
     cluster("raft_proxy_scrubs_total", Counter, "Completed scrubs of this node's files."),
     // The log
@@ -138,25 +139,25 @@ pub static CATALOG: &[Metric] = &[
     // The storage
     every("raft_proxy_storage_up", Gauge, "1 if the storage can read and write."),
     every("raft_proxy_storage_bytes", Gauge, "The size of the data on disk, as estimated by the storage."),
-    kiwi("raft_proxy_storage_connections_limit", Gauge, "The maximum number of connections to Kiwi."),
-    kiwi("raft_proxy_storage_request_arguments_limit", Gauge, "The maximum number of arguments in a request to Kiwi."),
-    kiwi("raft_proxy_storage_request_bytes_limit", Gauge, "The maximum size of a request to Kiwi."),
-    kiwi("raft_proxy_storage_reply_bytes_limit", Gauge, "The maximum size of a reply from Kiwi."),
-    kiwi("raft_proxy_storage_pending_changes", Gauge, "Changes not yet written to Kiwi."),
-    kiwi("raft_proxy_storage_pending_changes_limit", Gauge, "The number of pending changes at which writes wait."),
-    kiwi("raft_proxy_storage_flushes_total", Counter, "Batches of changes written to Kiwi."),
-    kiwi("raft_proxy_storage_refilling", Gauge, "1 while Kiwi is being refilled with all data."),
-    kiwi("raft_proxy_storage_rebuilding", Gauge, "1 while the node is being rebuilt because Kiwi has lost data."),
-    kiwi("raft_proxy_storage_repaired_keys_total", Counter, "Keys that were repaired after a change or deletion on Kiwi."),
-    kiwi("raft_proxy_storage_apply_fetches_total", Counter, "Times that applying the log has waited for values from Kiwi."),
-    kiwi("raft_proxy_storage_cache_hits_total", Counter, "Values found in the cache."),
-    kiwi("raft_proxy_storage_cache_misses_total", Counter, "Values fetched from Kiwi."),
-    kiwi("raft_proxy_storage_cache_bytes", Gauge, "Memory used by cached values."),
-    kiwi("raft_proxy_storage_cache_bytes_limit", Gauge, "storage.cache_size."),
-    kiwi("raft_proxy_storage_index_bytes", Gauge, "The size on disk of the index for Kiwi."),
-    kiwi("raft_proxy_storage_waiting_changes", Gauge, "Alias of raft_proxy_storage_pending_changes."),
-    kiwi("raft_proxy_storage_waiting_changes_limit", Gauge, "Alias of raft_proxy_storage_pending_changes_limit."),
-    kiwi("raft_proxy_storage_waves_total", Counter, "Alias of raft_proxy_storage_flushes_total."),
+    external("raft_proxy_storage_connections_limit", Gauge, "The maximum number of connections to the storage server."),
+    external("raft_proxy_storage_request_arguments_limit", Gauge, "The maximum number of arguments in a request to the storage server."),
+    external("raft_proxy_storage_request_bytes_limit", Gauge, "The maximum size of a request to the storage server."),
+    external("raft_proxy_storage_reply_bytes_limit", Gauge, "The maximum size of a reply from the storage server."),
+    external("raft_proxy_storage_pending_changes", Gauge, "Changes not yet written to the storage server."),
+    external("raft_proxy_storage_pending_changes_limit", Gauge, "The number of pending changes at which writes wait."),
+    external("raft_proxy_storage_flushes_total", Counter, "Batches of changes written to the storage server."),
+    external("raft_proxy_storage_refilling", Gauge, "1 while the storage server is being refilled with all data."),
+    external("raft_proxy_storage_rebuilding", Gauge, "1 while the node is being rebuilt because the storage server has lost data."),
+    external("raft_proxy_storage_repaired_keys_total", Counter, "Keys that were repaired after a change or deletion on the storage server."),
+    external("raft_proxy_storage_apply_fetches_total", Counter, "Times that applying the log has waited for values from the storage server."),
+    external("raft_proxy_storage_cache_hits_total", Counter, "Values found in the cache."),
+    external("raft_proxy_storage_cache_misses_total", Counter, "Values fetched from the storage server."),
+    external("raft_proxy_storage_cache_bytes", Gauge, "Memory used by cached values."),
+    external("raft_proxy_storage_cache_bytes_limit", Gauge, "storage.cache_size."),
+    external("raft_proxy_storage_index_bytes", Gauge, "The size on disk of the local index."),
+    external("raft_proxy_storage_waiting_changes", Gauge, "Alias of raft_proxy_storage_pending_changes."),
+    external("raft_proxy_storage_waiting_changes_limit", Gauge, "Alias of raft_proxy_storage_pending_changes_limit."),
+    external("raft_proxy_storage_waves_total", Counter, "Alias of raft_proxy_storage_flushes_total."),
     every("raft_proxy_expired_keys_total", Counter, "Keys removed because they expired."),
     every("raft_proxy_evicted_keys_total", Counter, "Keys that were evicted to keep the data within its limit."),
     every("raft_proxy_eviction_tracked_keys", Gauge, "Keys whose use is remembered for an LRU or LFU policy."),
@@ -202,6 +203,7 @@ pub static CATALOG: &[Metric] = &[
     every("raft_proxy_backup_failing", Gauge, "1 while backups or the log archive fail; INFO backup has the error."),
     every("raft_proxy_backup_archived_index", Gauge, "The last log entry in the archive."),
     every("raft_proxy_backup_log_lag_seconds", Gauge, "How long log archiving is overdue."),
+    every("raft_proxy_backup_last_verified_timestamp_seconds", Gauge, "When a test restore last succeeded, in Unix time; 0 for never."),
     every("raft_proxy_backup_log_gaps", Gauge, "Gaps in the archived log between the kept backups."),
     // The process
     every("process_start_time_seconds", Gauge, "When the process started, in Unix time."),
@@ -240,7 +242,7 @@ pub fn table() -> String {
         let place = match metric.scope {
             Scope::Every => "every node",
             Scope::Cluster => "in a cluster",
-            Scope::Kiwi => "with a Kiwi",
+            Scope::Kiwi => "with a storage server",
         };
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         let row =

@@ -21,12 +21,19 @@ pub(crate) struct Handshake {
     is_rdb_only: bool,
     is_functions_only: bool,
     /// Set by `SYNC` or `PSYNC`. The connection takes it, and serves no more commands.
-    pub(crate) sync: Option<Box<FullSync>>,
+    pub(crate) sync: Option<Box<Synchronization>>,
 }
 
-/// A full synchronization in progress.
-pub(crate) struct FullSync {
-    pub(crate) snapshot: StartedBackup,
+/// What precedes the effects of new writes.
+pub(crate) enum Start {
+    Snapshot(StartedBackup),
+    /// The part of its stream that a replica has not received.
+    Missed(Bytes),
+}
+
+/// A synchronization in progress.
+pub(crate) struct Synchronization {
+    pub(crate) start: Start,
     pub(crate) target: Target,
     pub(crate) scope: Scope,
     /// None if the client wants only the RDB file.
@@ -45,6 +52,7 @@ pub(crate) fn replconf(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Opt
                 handshake.port = arg::int(value)?.try_into().map_err(|_| Stop::text("ERR Invalid port"))?;
             }
             b"capa" if is(value, "rdb-channel-repl") => handshake.target = Some(Target::Redis8),
+            b"capa" if is(value, Target::RaftProxy.name()) => handshake.target = Some(Target::RaftProxy),
             // Only Valkey sends it.
             b"version" => {
                 let major = value.split(|byte| *byte == b'.').next().and_then(arg::parse_i64);
@@ -70,7 +78,13 @@ pub(crate) fn replconf(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Opt
 pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Option<Reply>> {
     let shared = context.shared;
     let acknowledges = is(args[0], "psync");
-    args.get(2).map(|offset| arg::int(offset)).transpose()?;
+    // A replica names the first byte that it lacks, counting from 1.
+    let offset = args
+        .get(2)
+        .map(|offset| arg::int(offset))
+        .transpose()?
+        .map(|next| next.cast_unsigned().wrapping_sub(1));
+    let resumes = args.get(1).copied().filter(|id| *id != b"?").zip(offset);
     let handshake = context.session.handshake.get_or_insert_default();
     if handshake.is_functions_only && !handshake.is_rdb_only {
         return Err(Stop::text("ERR a filtered RDB file needs REPLCONF rdb-only 1"));
@@ -80,14 +94,24 @@ pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<O
     if let Reply::Error(text) = probe.reply {
         return Err(Stop::Error(text));
     }
+    let oldest = if shared.config.load().listen.redis_6_replicas { Target::Redis62 } else { Target::Redis70 };
     // A replica is sent the field deadlines afterwards, but a file must hold them.
-    let target =
-        handshake.target.unwrap_or(if handshake.is_rdb_only { Target::Redis8 } else { Target::Redis70 });
+    let target = handshake.target.unwrap_or(if handshake.is_rdb_only { Target::Redis8 } else { oldest });
     context.client.set_replica(true);
     let client = shared.clients.get(context.client.id).filter(|_| !handshake.is_rdb_only);
-    let joined = client.map(|client| shared.replicas.join(Replica::new(client, handshake.port, target)));
-    let snapshot = match shared.handle.begin_backup().await {
-        Ok(snapshot) => snapshot,
+    let replica = client.map(|client| Replica::new(client, handshake.port, target, shared.config.clone()));
+    let (joined, missed) = replica.map(|replica| shared.replicas.join(replica, resumes)).unzip();
+    let id = joined.as_ref().map_or_else(|| "0".repeat(40), |joined| joined.replica.id());
+    if let Some(start) = missed.flatten().map(Start::Missed) {
+        handshake.sync =
+            Some(Box::new(Synchronization { start, target, scope: Scope::Stored, joined, acknowledges }));
+        context.session.closing = true;
+        shared.stats.partial_syncs.add(1);
+        return Ok(Some(Reply::Status(format!("CONTINUE {id}").into())));
+    }
+    shared.stats.refused_partial_syncs.add(resumes.is_some().into());
+    let start = match shared.handle.begin_backup().await {
+        Ok(snapshot) => Start::Snapshot(snapshot),
         Err(error) => {
             drop(joined);
             context.client.set_replica(false);
@@ -102,9 +126,8 @@ pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<O
         (false, true) => Scope::Live,
         (false, false) => Scope::Stored,
     };
-    handshake.sync = Some(Box::new(FullSync { snapshot, target, scope, joined, acknowledges }));
+    handshake.sync = Some(Box::new(Synchronization { start, target, scope, joined, acknowledges }));
     context.session.closing = true;
     shared.stats.full_syncs.add(1);
-    let id = format!("{:032x}{:08x}", rand::random::<u128>(), rand::random::<u32>());
     Ok(acknowledges.then(|| Reply::Status(format!("FULLRESYNC {id} 0").into())))
 }

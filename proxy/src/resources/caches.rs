@@ -137,4 +137,15 @@ mod tests {
         let config = divided(&[("node.cache_memory", "1"), ("storage.cache_size", "0")], 0);
         assert_eq!(sizes(config), [MIN_CACHE_BYTES, 0, MIN_CACHE_BYTES, MIN_CACHE_BYTES, MIN_CACHE_BYTES]);
     }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn huge_pages_are_disabled_only_below_the_threshold() {
+        use nix::sys::prctl::{get_thp_disable, set_thp_disable};
+        for (budget, is_disabled) in (HUGE_PAGES_FROM - 1..).zip([true, false, false]) {
+            set_thp_disable(false).unwrap();
+            limit_huge_pages(&divided(&[("node.cache_memory", &budget.to_string())], 8192), 8192 * MIB);
+            assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
+        }
+    }
 }

@@ -8,8 +8,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Standard streams, listeners, the log, epoll, the files of a snapshot, and connections that are about to be closed.
 const OTHERS: u64 = 96;
-/// What RocksDB opens beyond `max_open_files`: its logs, manifest, compaction output and directories.
-const ROCKSDB_EXTRA_FILES: u64 = 32;
+/// What a database opens beyond `max_open_files`: its logs, manifest, compaction output and directories.
+const DATABASE_EXTRA_FILES: u64 = 32;
 /// Files of the Raft log; see `raft::log_store`.
 const RAFT_LOG: u64 = 64;
 /// Connections to and from fourteen other members, about ten each way.
@@ -18,7 +18,7 @@ const PEERS: u64 = 280;
 const HTTP: u64 = 256;
 /// A node refuses to start with room for fewer clients.
 const MIN_CLIENTS: u64 = 32;
-/// The smallest workable `max_open_files` for RocksDB.
+/// The smallest workable `max_open_files`.
 const MIN_FILES: u64 = 32;
 /// A limit that suffices for every storage kind with default settings.
 const ENOUGH: u64 = 1024;
@@ -71,11 +71,11 @@ impl Descriptors {
         let clustered = config.cluster.enabled;
         let files = (config.storage.max_open_files as u64).min((limit / 8).max(MIN_FILES));
         let peers = if clustered { PEERS.min(limit / 8) } else { 0 };
-        let log = if clustered { RAFT_LOG + ROCKSDB_EXTRA_FILES } else { 0 };
+        let log = if clustered { RAFT_LOG + DATABASE_EXTRA_FILES } else { 0 };
         let http = if config.listen.http.is_some() { HTTP.min(limit / 16) } else { 0 };
         let is_external = adapter::location(config) == Location::External;
         let storage = if is_external { config.storage.connections as u64 } else { 0 };
-        let reserved = OTHERS + files + ROCKSDB_EXTRA_FILES + peers + log + http + storage;
+        let reserved = OTHERS + files + DATABASE_EXTRA_FILES + peers + log + http + storage;
         let clients = limit.saturating_sub(reserved);
         if clients < MIN_CLIENTS {
             return Err(TooFew { limit });
@@ -157,7 +157,7 @@ mod tests {
         (config.cluster.enabled, config.listen.http, config.storage.kind) =
             (false, None, StorageKind::Embedded);
         for n in MIN_CLIENTS - 1..=MIN_CLIENTS + 1 {
-            let clients = Descriptors::divide(OTHERS + MIN_FILES + ROCKSDB_EXTRA_FILES + n, &config)
+            let clients = Descriptors::divide(OTHERS + MIN_FILES + DATABASE_EXTRA_FILES + n, &config)
                 .map(|budget| budget.clients as u64);
             assert_eq!(clients.ok(), (n >= MIN_CLIENTS).then_some(n));
         }

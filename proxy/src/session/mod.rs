@@ -41,6 +41,8 @@ pub struct Session {
     pub cluster_aware: bool,
     /// Whether the client connected to `listen.sentinel`.
     pub(crate) is_sentinel: bool,
+    /// Whether the client is the console, which cannot follow redirects.
+    pub(crate) is_in_process: bool,
     /// The connection is closed once the reply is written.
     pub closing: bool,
     /// The backups that this connection started. They are released when it closes.
@@ -72,6 +74,8 @@ pub struct Session {
 /// A connection's `WATCH` state.
 #[derive(Default)]
 pub(crate) struct Watched {
+    /// The number of keys, without the registrations of missing ones.
+    pub(crate) count: usize,
     /// The watched keys, with their revisions at the time of `WATCH`.
     pub(crate) keys: BTreeMap<DatabaseKey, u64>,
     /// A `WATCH` failed that would have succeeded in Redis. `EXEC` must abort, in case the client ignored the error.
@@ -93,6 +97,7 @@ impl Session {
             skip_next: false,
             cluster_aware: false,
             is_sentinel: false,
+            is_in_process: false,
             closing: false,
             snapshots: Vec::new(),
             handshake: None,

@@ -1,5 +1,6 @@
 //! The subsystems that all connections of a server use. Each owns its state; [`wiring`] connects them to their events.
 
+mod save_queue;
 mod wiring;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use raft::Handle;
 use raft::status::{MemberStatus, Role};
 use tokio::sync::Notify;
 
+use self::save_queue::SaveQueue;
 use crate::audit::Audit;
 use crate::blocked::Blocked;
 use crate::clients::Clients;
@@ -92,6 +94,8 @@ pub struct Shared {
     pub started: Instant,
     /// 40 hexadecimal digits that change with every start.
     pub run_id: String,
+    /// The snapshots of `BGSAVE` and `BGREWRITEAOF`.
+    pub(crate) save_queue: SaveQueue,
 }
 
 impl Shared {
@@ -127,6 +131,7 @@ impl Shared {
             stalls: Stalls::default(),
             startup_bytes: metrics::resident_bytes(),
             started: Instant::now(),
+            save_queue: SaveQueue::default(),
             run_id: format!("{:032x}{:08x}", rand::random::<u128>(), rand::random::<u32>()),
             handle,
             config,

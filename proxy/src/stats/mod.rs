@@ -68,6 +68,10 @@ pub struct Stats {
     pub rejected: Count,
     /// Full synchronizations started for replicas.
     pub full_syncs: Count,
+    /// Requests to resume a stream that were accepted.
+    pub partial_syncs: Count,
+    /// Those that were refused.
+    pub refused_partial_syncs: Count,
     /// Commands that were answered, and those that scripts have called.
     pub commands: Count,
     /// Bytes that came in as commands.
@@ -109,6 +113,8 @@ impl Stats {
             connections: Count::of(metrics::counter!("raft_proxy_connections_total")),
             rejected: Count::of(metrics::counter!("raft_proxy_rejected_connections_total")),
             full_syncs: Count::plain(),
+            partial_syncs: Count::plain(),
+            refused_partial_syncs: Count::plain(),
             commands: Count::plain(),
             input_bytes: Count::of(metrics::counter!("raft_proxy_input_bytes_total")),
             output_bytes: Count::of(metrics::counter!("raft_proxy_output_bytes_total")),
@@ -201,6 +207,8 @@ impl Stats {
             &self.connections,
             &self.rejected,
             &self.full_syncs,
+            &self.partial_syncs,
+            &self.refused_partial_syncs,
             &self.commands,
             &self.input_bytes,
             &self.output_bytes,

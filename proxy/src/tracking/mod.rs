@@ -109,7 +109,7 @@ impl Tracking {
         let Some(known) = self.clients.get(client.id) else { return };
         if self.trackers.insert(client.number, known).is_none() {
             self.known.fetch_add(1, Ordering::SeqCst);
-            // Before the connection reads anything: see `Listeners::tell`.
+            // Before the connection reads anything: see `Listeners::deliver`.
             fence(Ordering::SeqCst);
         }
         let tracks = TrackingInfo {

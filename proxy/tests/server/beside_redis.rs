@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use crate::support::modules;
 use crate::support::{Client, TestServer};
 use tokio::net::TcpStream;
 
@@ -165,10 +166,11 @@ async fn replies_match_redis_byte_for_byte() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Normalizes the version and the connection ids, which necessarily differ.
+/// Normalizes the version, the modules and the connection ids, which necessarily differ.
 fn version_free(text: &str) -> String {
     const ID: &str = "$2\r\nid\r\n:";
     let text = text.replace("$6\r\n7.0.15", "$5\r\n7.4.0");
+    let text = text.replace(&modules("%4"), "*0\r\n").replace(&modules("*8"), "*0\r\n");
     let digits = |text: &str| text.trim_start_matches(|digit: char| digit.is_ascii_digit()).to_owned();
     let mut parts = text.split(ID);
     let first = parts.next().unwrap_or_default().to_owned();

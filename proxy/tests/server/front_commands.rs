@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use crate::support::TestServer;
+use crate::support::modules;
 
 #[tokio::test]
 async fn a_password_is_required_once_it_is_set() {
@@ -40,9 +41,8 @@ async fn replies_are_resp3_after_hello_3() {
         .ask(
             "GET none\r\nHELLO 3\r\n",
             "$-1\r\n%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n$5\r\nproto\r\n:3\r\n\
-             $2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n",
-        )
-        .await;
+             $2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n", ).await;
+    client.expect(modules("%4")).await;
     client
         .ask("GET none\r\nHGETALL h\r\nSMEMBERS s\r\n", "_\r\n%1\r\n$1\r\nf\r\n$1\r\nv\r\n~1\r\n$1\r\nm\r\n")
         .await;

@@ -88,12 +88,7 @@ impl NodeDiscovery {
             }
             Err(error) => Some(error),
         };
-        for address in configured {
-            if !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        }
-        addresses.truncate(MAX_ADDRESSES);
+        append_fallbacks(&mut addresses, &configured);
         match failed {
             Some(error) if addresses.is_empty() => Err(error),
             _ => Ok(addresses),
@@ -134,6 +129,16 @@ async fn look_up_service(name: &str) -> Result<Vec<String>, NetError> {
     records.sort_by_key(|record| (record.priority, Reverse(record.weight)));
     let address = |record: &SRV| format!("{}:{}", record.target.to_utf8().trim_end_matches('.'), record.port);
     Ok(records.into_iter().map(address).collect())
+}
+
+/// Appends the configured addresses up to the limit. The first always fits, however many outdated ones precede it.
+fn append_fallbacks(addresses: &mut Vec<SocketAddr>, configured: &[SocketAddr]) {
+    addresses.truncate(MAX_ADDRESSES - configured.len().min(1));
+    for address in configured {
+        if addresses.len() < MAX_ADDRESSES && !addresses.contains(address) {
+            addresses.push(*address);
+        }
+    }
 }
 
 async fn look_up_one(address: &str) -> io::Result<Vec<SocketAddr>> {
@@ -230,5 +235,15 @@ mod tests {
         assert!(began.elapsed() < Duration::from_secs(1));
         let unnamed = NodeDiscovery::new("no..such..host:1".to_owned(), None);
         assert!(unnamed.connect(WITHIN).await.is_err());
+    }
+
+    #[test]
+    fn the_address_limit_keeps_a_configured_address() {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        for count in MAX_ADDRESSES - 1..=MAX_ADDRESSES + 1 {
+            let mut addresses = (1..).map(at).take(count).collect();
+            append_fallbacks(&mut addresses, &[at(100), at(101)]);
+            assert_eq!((addresses.len(), addresses.last()), (MAX_ADDRESSES, Some(&at(100))));
+        }
     }
 }

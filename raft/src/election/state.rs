@@ -5,6 +5,9 @@
 //! in its own timer. Every other election trigger must go through [`Elections::stand_for_election`], which enforces it.
 //! Only a leader that has revoked its lease to step down may release its followers from the promise.
 //!
+//! **Presence.** A silent leader counts as present for the maximum election timeout, which can outlast the promise. In
+//! between, evidence that it is gone ends its presence.
+//!
 //! [`crate::node::campaign`] decides when to start an election.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,8 +35,11 @@ fn giving_way(vote: Vote) -> AppendEntriesRequest<crate::TypeConfig> {
 
 /// Election state derived from the messages of leaders and candidates.
 pub(crate) struct Elections {
-    /// The minimum and maximum election timeout. The maximum is also openraft's leader lease on followers.
+    /// The minimum and maximum election timeout.
     timeout: (Duration, Duration),
+    /// How long a promise lasts. It is openraft's leader lease on followers.
+    promise: Duration,
+    started: Instant,
     heard: Mutex<LeaderContact>,
     /// Publishes whether a leader has been heard from recently.
     present: watch::Sender<bool>,
@@ -87,12 +93,24 @@ impl Drop for CandidacyGuard<'_> {
 pub(crate) struct PendingAppend(Option<u64>);
 
 impl Elections {
+    /// A short promise allows a faster failover, and a long one gives a longer lease.
+    pub(crate) fn configured(raft: &conf::Raft) -> Arc<Self> {
+        let timeout = (raft.election_timeout_min, raft.election_timeout_max);
+        Self::with_promise(timeout, if raft.lease_reads { timeout.1 } else { timeout.0 })
+    }
+
     /// `timeout` is the minimum and the maximum election timeout.
+    #[cfg(test)]
     pub(crate) fn new(timeout: (Duration, Duration)) -> Arc<Self> {
+        Self::with_promise(timeout, timeout.1)
+    }
+
+    fn with_promise(timeout: (Duration, Duration), promise: Duration) -> Arc<Self> {
+        let started = Instant::now();
         // A promise made to a leader before a restart still holds.
-        let heard = Mutex::new(LeaderContact { at: Some(Instant::now()), ..LeaderContact::default() });
+        let heard = Mutex::new(LeaderContact { at: Some(started), ..LeaderContact::default() });
         let (present, lesser) = (watch::Sender::new(true), watch::Sender::default());
-        Arc::new(Self { timeout, heard, present, lesser, removed: AtomicBool::new(false) })
+        Arc::new(Self { timeout, promise, started, heard, present, lesser, removed: AtomicBool::new(false) })
     }
 
     /// Call before passing an append to openraft.
@@ -109,7 +127,7 @@ impl Elections {
         heard.at = Some(Instant::now());
         self.present.send_if_modified(|present| !std::mem::replace(present, true));
         let is_undisturbed = heard.standing == 0 && taking.0 == Some(heard.stood);
-        if is_undisturbed { self.timeout.1 } else { Duration::ZERO }
+        if is_undisturbed { self.promise } else { Duration::ZERO }
     }
 
     /// Cancels the promises made up to `followed_at`, because that leader has revoked its lease. A later promise is
@@ -122,6 +140,31 @@ impl Elections {
         }
     }
 
+    /// How long a promise lasts.
+    pub(crate) fn promise(&self) -> Duration {
+        self.promise
+    }
+
+    /// Whether a promise from before a restart may outlast the one that openraft enforces now.
+    pub(crate) fn has_inherited_promise(&self) -> bool {
+        (self.promise..self.timeout.1).contains(&self.started.elapsed())
+    }
+
+    /// How much longer this node is bound by its promises.
+    pub(crate) fn promise_left(&self) -> Duration {
+        let until = self.last_heard().map(|at| (at + self.promise).max(self.started + self.timeout.1));
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
+    /// Ends the presence of the leader that was last heard at `heard`, unless a promise still holds: a firewall can make
+    /// a running leader look dead. Returns whether there is no leader now.
+    pub(crate) fn leader_is_gone(&self, heard: Instant) -> bool {
+        if self.promise_left().is_zero() {
+            self.release(heard);
+        }
+        self.last_heard().is_none()
+    }
+
     /// The minimum election timeout.
     pub(crate) fn shortest_timeout(&self) -> Duration {
         self.timeout.0
@@ -132,12 +175,12 @@ impl Elections {
         self.timeout.1
     }
 
-    /// Watches whether a leader has been heard from within the vote promise period.
+    /// Watches whether a leader is present.
     pub(crate) fn presence(&self) -> watch::Receiver<bool> {
         self.present.subscribe()
     }
 
-    /// Marks the leader as absent if the vote promise has expired.
+    /// Marks the leader as absent if it has been silent for too long.
     pub(crate) fn notice_silence(&self) {
         let heard = self.heard();
         if self.lease_left(&heard).is_zero() {
@@ -243,11 +286,6 @@ impl Elections {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// How much longer the leader counts as present without a further message.
-    pub(crate) fn presence_left(&self) -> Duration {
-        self.lease_left(&self.heard())
-    }
-
     pub(crate) fn has_leader(&self) -> bool {
         self.lease_left(&self.heard()) > Duration::ZERO
     }
@@ -297,6 +335,24 @@ mod tests {
         assert!(!*presence.borrow());
         elections.leader_heard(&elections.taking());
         assert!(*presence.borrow());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn evidence_of_a_dead_leader_never_shortens_a_promise() {
+        let ms = Duration::from_millis;
+        for (lease_reads, promise) in [(false, ms(400)), (true, ms(600))] {
+            let elections = Elections::configured(&conf::Raft { lease_reads, ..conf::Raft::default() });
+            // The first promise is that of the previous process, whose options are unknown.
+            for (lasts, is_inherited) in [(ms(600), !lease_reads), (promise, false)] {
+                let heard = Instant::now();
+                tokio::time::advance(lasts - ms(1)).await;
+                assert!(!elections.leader_is_gone(heard) && elections.try_begin().is_none());
+                assert_eq!(elections.has_inherited_promise(), is_inherited);
+                tokio::time::advance(ms(1)).await;
+                assert!(elections.leader_is_gone(heard) && elections.try_begin().is_some());
+                assert_eq!(elections.leader_heard(&elections.taking()), promise);
+            }
+        }
     }
 
     #[test]

@@ -15,6 +15,11 @@ pub trait AdminService: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// On the leader, the last log index that a member is known to have.
+    fn matched_index(&self, _member: NodeId) -> Option<u64> {
+        None
+    }
+
     /// Transfers leadership away, if this node leads, and keeps serving. The first step of a shutdown.
     fn step_down(&self) -> Boxed<'_, ()> {
         Box::pin(std::future::ready(()))

@@ -70,6 +70,8 @@ combine! {
     AdminService {
         fn roster(&self) -> Vec<MemberStatus> =>
             Vec::new();
+        fn matched_index(&self, _member: NodeId) -> Option<u64> =>
+            None;
         fn step_down(&self) -> Boxed<'_, ()> =>
             Box::pin(std::future::ready(()));
         fn rebuild_from(&self, _source: NodeId) -> Boxed<'_, Result<(), ChangeError>> =>

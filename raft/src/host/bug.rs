@@ -27,4 +27,6 @@ pub enum Bug {
     WipedNodeVotes,
     /// The time in log entries jumps with the leader's wall clock.
     ExpiryByWallClock,
+    /// A pipeline reports entries as replicated that it has only sent.
+    PipelineCountsSent,
 }

@@ -11,6 +11,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
+use adapter::error::is_disk_full;
 use nix::fcntl::OFlag;
 
 use super::blocks::{BLOCK, Blocks};
@@ -113,11 +114,18 @@ impl AppendFile {
         if !self.syncs || end <= self.allocated {
             return Ok(());
         }
-        if self.average < LARGE_RECORD && end - self.allocated < STEP as u64 {
-            disk_space::retry(|| self.file.write_all_at(Blocks::zeros(STEP).whole(), self.allocated))?;
-            self.allocated += STEP as u64;
-        } else {
-            self.allocated = end;
+        let start = std::mem::replace(&mut self.allocated, end);
+        if self.average < LARGE_RECORD && end - start < STEP as u64 {
+            match self.file.write_all_at(Blocks::zeros(STEP).whole(), start) {
+                Ok(()) => self.allocated = start + STEP as u64,
+                // Take exactly one step of the disk reserve. Another program would take any part that is left.
+                Err(error) if is_disk_full(&error) => {
+                    let mut zeros = Blocks::zeros(disk_space::STEP_BYTES as usize);
+                    disk_space::retry(|| self.file.write_all_at(zeros.whole(), start))?;
+                    self.allocated = end.max(start + disk_space::STEP_BYTES);
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }

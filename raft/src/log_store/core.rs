@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tokio::sync::watch;
+
 use super::device::Device;
 use super::durable::Durable;
 use super::early::EarlyCompletion;
@@ -20,6 +22,8 @@ pub(super) struct Core {
     pub(super) data: DataId,
     pub(super) extent: Mutex<Extent>,
     pub(super) window: Mutex<Window>,
+    /// Changes with every append to the window.
+    pub(super) appends: watch::Sender<()>,
     pub(super) durable: Arc<Durable>,
     pub(super) early: EarlyCompletion,
     pub(super) vote: Mutex<Option<Vote>>,

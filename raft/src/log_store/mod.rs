@@ -121,13 +121,14 @@ impl LogStore {
         let counters = Counters { appended: AtomicU64::new(recovered.bytes), ..Counters::default() };
         let (window, vote, extent) = (Mutex::new(window), Mutex::new(vote), Mutex::new(extent));
         let timing = Timing::new();
-        let (space, is_corrupt) = Default::default();
+        let (space, is_corrupt, appends) = Default::default();
         let shared = Arc::new(Core {
             options,
             disk,
             data,
             extent,
             window,
+            appends,
             durable,
             early,
             vote,
@@ -352,6 +353,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let is_early = self.shared.early.allows(&entries, self.shared.options.node_id, self.current_vote());
         let (flushed, at_once) = if is_early { (None, Some(callback)) } else { (Some(callback), None) };
         self.writer.send(Job::Append { entries, ticket, came: Instant::now(), flushed });
+        // Fails without subscribers.
+        let _ = self.shared.appends.send(());
         if let Some(callback) = at_once {
             callback.log_io_completed(Ok(()));
         }

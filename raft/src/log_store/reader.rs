@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
+use tokio::sync::watch;
 
 use super::core::Core;
 use super::device::DiskError;
@@ -53,6 +54,22 @@ impl LogReader {
         if version >= crate::version::WITH_SEGMENTS {
             self.shared.disk.allow_segments();
         }
+    }
+
+    /// Subscribes to appends. An entry can be read as soon as it is announced, before it is durable.
+    pub(crate) fn appends(&self) -> watch::Receiver<()> {
+        self.shared.appends.subscribe()
+    }
+
+    /// All entries after `index`. `None` if they are not all in memory, exceed `max_bytes`, or the log ends earlier.
+    pub(crate) fn cached_tail(&self, index: u64, max_bytes: usize) -> Option<Vec<Entry>> {
+        let (window, mut total) = (self.shared.window(), 0);
+        let count = window.last?.index.checked_sub(index)?;
+        let (_, entries) = window.read(index + 1..u64::MAX, |bytes| {
+            total += bytes;
+            total <= max_bytes
+        });
+        (entries.len() as u64 == count).then_some(entries)
     }
 
     /// The log id of the entry at `index`, if there is one.

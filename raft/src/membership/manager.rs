@@ -24,8 +24,6 @@ use crate::state_machine::{AppliedMetadata, Progress};
 use crate::types::{NodeId, Peer, Raft, TargetRole};
 use crate::version;
 
-/// A learner has caught up when it lags by at most this many entries in two consecutive checks.
-const CAUGHT_UP: u64 = 128;
 /// The reconciliation interval while a change is in progress.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(50);
 /// The reconciliation interval when no change is in progress.
@@ -320,7 +318,7 @@ impl ConfigChangeManager {
     }
 
     fn is_near(&self, id: NodeId) -> bool {
-        self.has_data(id) && self.transfer.lag(id).is_ok_and(|lag| lag <= CAUGHT_UP)
+        self.has_data(id) && self.transfer.lag(id).is_ok_and(super::lag::is_caught_up)
     }
 
     async fn find_dead(&self) -> Option<NodeId> {

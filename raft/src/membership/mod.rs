@@ -19,6 +19,7 @@
 
 pub(crate) mod change;
 pub(crate) mod dead;
+mod lag;
 pub(crate) mod manager;
 mod plan;
 pub(crate) mod request;

@@ -42,8 +42,6 @@ use crate::read::lease::Lease;
 use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
-/// Requests are not paused until the target lags by at most this many entries.
-const MAX_TARGET_LAG: u64 = 2000;
 /// The time for in-flight writes to complete and for the target to catch up. Clients wait meanwhile.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The time for voters to store the vote for the target. A late voter is either not needed, or rejects the target until
@@ -190,7 +188,7 @@ impl<C: Consensus> Transfer<C> {
     }
 
     async fn near(&self, target: NodeId) -> Result<(), TransferError> {
-        while self.lag(target)? > MAX_TARGET_LAG {
+        while !super::lag::allows_transfer(self.lag(target)?) {
             sleep(POLL_INTERVAL).await;
         }
         Ok(())

@@ -23,7 +23,7 @@ use std::time::Duration;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep};
 
-use super::client::ReplicationTarget;
+use super::follower::ReplicationTarget;
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
 
@@ -58,7 +58,7 @@ struct Follower {
 }
 
 struct Held {
-    way: ReplicationTarget,
+    target: ReplicationTarget,
     append: AppendEntriesRequest<TypeConfig>,
     since: Instant,
 }
@@ -73,7 +73,7 @@ impl Follower {
 impl Held {
     async fn send(self) {
         // A failure is harmless: the next heartbeat repeats the commit index, and openraft sees its response.
-        if let Err(error) = self.way.append(&self.append, Vec::new(), Instant::now() + TIMEOUT).await {
+        if let Err(error) = self.target.append(&self.append, Vec::new(), Instant::now() + TIMEOUT).await {
             tracing::debug!(%error, "cannot notify a follower of a commit");
         }
     }
@@ -87,16 +87,16 @@ impl Commits {
     /// Holds an empty append if it can be deferred. Returns whether it was held.
     pub(super) fn hold(
         self: &Arc<Self>,
-        way: &ReplicationTarget,
+        target: &ReplicationTarget,
         append: &AppendEntriesRequest<TypeConfig>,
     ) -> bool {
         let mut state = self.lock();
-        let follower = state.followers.entry(way.target()).or_default();
+        let follower = state.followers.entry(target.id).or_default();
         if !follower.can_wait(append.vote, committed(append)) {
             return false;
         }
         let since = follower.held.take().map_or_else(Instant::now, |held| held.since);
-        follower.held = Some(Held { way: way.clone(), append: append.clone(), since });
+        follower.held = Some(Held { target: target.clone(), append: append.clone(), since });
         state.is_used = true;
         if !std::mem::replace(&mut state.is_watched, true) {
             crate::spawn(Arc::clone(self).watch());

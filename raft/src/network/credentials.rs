@@ -138,5 +138,6 @@ mod tests {
     fn an_overlong_cluster_id_is_rejected() {
         assert!(Credentials::new(1, &"x".repeat(256), "").is_err());
         assert!(Credentials::new(1, &"x".repeat(255), "").is_ok());
+        assert!(Credentials::new(1, &"x".repeat(254), "").is_ok());
     }
 }

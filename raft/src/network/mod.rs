@@ -15,7 +15,10 @@
 //! | [`traffic`] | per-peer traffic metrics |
 //! | [`wire`] | body encodings |
 //! | [`client`] | openraft's RPC client |
+//! | [`follower`], [`encoded`] | appends to one follower |
 //! | [`sending`] | appends that continue after their caller is cancelled |
+//! | [`pipeline`] | sends entries to a distant follower ahead of openraft |
+//! | [`round_trip`] | the network's round-trip time |
 //! | [`commits`] | deferred commit notifications |
 //! | [`contact`] | stops the heartbeats of a leader without a majority |
 //! | [`message`] | requests and responses other than openraft's RPCs |
@@ -37,6 +40,8 @@ pub(crate) mod body;
 pub(crate) mod commits;
 pub(crate) mod contact;
 pub(crate) mod credentials;
+mod encoded;
+mod follower;
 pub(crate) mod frames;
 pub(crate) mod gate;
 pub(crate) mod handshake;
@@ -44,7 +49,9 @@ pub(crate) mod matched;
 pub(crate) mod message;
 #[cfg(test)]
 pub(crate) mod mock;
+mod pipeline;
 pub(crate) mod pool;
+mod round_trip;
 pub(crate) mod secret;
 pub(crate) mod secrets;
 mod sending;

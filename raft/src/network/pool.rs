@@ -214,10 +214,14 @@ impl Pool {
         answer
     }
 
-    /// Whether a usable framed connection exists.
-    #[cfg(test)]
+    /// Whether a small request would use a framed connection now.
     pub(crate) fn has_frames(&self) -> bool {
-        self.frames.begin(|_| false).is_some()
+        self.frames.has_room()
+    }
+
+    /// The network's round-trip time, once it is known.
+    pub(crate) fn min_round_trip(&self) -> Option<Duration> {
+        self.traffic.min_round_trip()
     }
 
     /// Sends a request on the framed connection.

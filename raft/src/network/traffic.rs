@@ -9,6 +9,7 @@ use metrics::{Counter, Gauge, Histogram};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::round_trip::MinRoundTrip;
 use super::version::Version;
 use crate::types::NodeId;
 
@@ -31,6 +32,7 @@ pub(crate) struct Traffic {
     received_bytes: Counter,
     sent_failures: Counter,
     round_trips: Histogram,
+    min_round_trip: MinRoundTrip,
     version: Gauge,
     oks: AtomicU64,
     errors: AtomicU64,
@@ -54,6 +56,7 @@ impl Traffic {
             sent_failures: metrics::counter!("raft_proxy_network_peer_sent_failures_total", "to" => peer.clone()),
             round_trips: metrics::histogram!("raft_proxy_network_peer_round_trip_time_seconds", "to" => peer.clone()),
             version: metrics::gauge!("raft_proxy_network_peer_protocol_version", "to" => peer),
+            min_round_trip: MinRoundTrip::default(),
             oks: AtomicU64::new(0),
             errors: AtomicU64::new(0),
             last: Mutex::new(None),
@@ -68,6 +71,7 @@ impl Traffic {
             sent_failures: Counter::noop(),
             round_trips: Histogram::noop(),
             version: Gauge::noop(),
+            min_round_trip: MinRoundTrip::default(),
             oks: AtomicU64::new(0),
             errors: AtomicU64::new(0),
             last: Mutex::new(None),
@@ -90,6 +94,12 @@ impl Traffic {
     /// Records the round-trip time of a health check.
     pub(crate) fn round_trip(&self, took: Duration) {
         self.round_trips.record(took);
+        self.min_round_trip.record(took);
+    }
+
+    /// The network's round-trip time, once it is known.
+    pub(crate) fn min_round_trip(&self) -> Option<Duration> {
+        self.min_round_trip.get()
     }
 
     /// Records an authenticated connection, or a failed attempt if `None`.

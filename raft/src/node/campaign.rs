@@ -8,6 +8,10 @@
 //! The first follower to time out may lack the newest entries. So a leaderless voter campaigns immediately when it gets
 //! a pre-vote or vote request from a candidate whose log is behind its own.
 //!
+//! A leader that has been silent for the length of a vote promise is probed once. If its port is closed or it no longer
+//! leads, the voters skip the election timeout and campaign in the order of their ids. A slow or lost probe changes
+//! nothing.
+//!
 //! A node that missed its own removal no longer receives the log. It learns of the removal from the pre-vote reply of
 //! any member that has applied it, which is conclusive because ids are never reused. Learners send pre-votes only for
 //! that purpose.
@@ -15,10 +19,12 @@
 //! Vote promises to leaders are tracked in [`crate::election::state`].
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use hyper::StatusCode;
 use openraft::ServerState;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -31,6 +37,7 @@ use crate::health::alarms::Alarms;
 use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::{PreVote, PreVoteAnswer};
+use crate::network::pool::CallError;
 use crate::network::{path, wire};
 use crate::read::index::Quorum;
 use crate::read::lease::Lease;
@@ -50,6 +57,8 @@ const JITTER: Duration = Duration::from_millis(20);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// How long to wait for the remaining replies after a denial.
 const AFTER_DENIAL: Duration = Duration::from_millis(50);
+/// The time between the campaigns of two voters whose leader is gone, in addition to an election's round trips.
+const STAGGER: Duration = Duration::from_millis(100);
 
 /// The result of a pre-vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +119,7 @@ impl Campaign {
         // A leader from before this node started may still hold its lease.
         let (mut vote, mut since) = (self.log.current_vote(), Instant::now());
         let (mut wait, mut not_before) = (elections.draw(), since);
+        let (mut probed, mut gone) = (None, None);
         loop {
             let met = tokio::select! {
                 changed = lesser.changed() => if changed.is_ok() { *lesser.borrow_and_update() } else { return },
@@ -141,7 +151,15 @@ impl Campaign {
             // A node with a slow disk or storage lets the others go first.
             let is_impaired = self.alarms.impair_leading();
             let delay = if is_impaired { elections.longest_timeout() } else { Duration::ZERO };
-            let is_due = self.is_only_voter() || quiet_since.elapsed() >= lease + wait + delay;
+            if let Some(heard) = elections.last_heard().filter(|_| elections.promise_left().is_zero())
+                && probed.replace(heard) != Some(heard)
+                && let Some(turn) = self.probe_leader(vote).await
+                && elections.leader_is_gone(heard)
+            {
+                (gone, not_before) = (vote, Instant::now() + turn + delay);
+            }
+            let is_gone = gone == vote && elections.last_heard().is_none();
+            let is_due = is_gone || self.is_only_voter() || quiet_since.elapsed() >= lease + wait + delay;
             if !is_due || Instant::now() < not_before {
                 continue;
             }
@@ -161,8 +179,29 @@ impl Campaign {
         } else if self.is_only_voter() {
             TICK
         } else {
-            self.elections.presence_left().max(TICK)
+            Some(self.elections.promise_left()).filter(|left| !left.is_zero()).unwrap_or(TICK)
         }
+    }
+
+    /// Asks the leader of `vote` whether it still leads. If it evidently does not, returns the delay until this node's
+    /// turn to campaign.
+    async fn probe_leader(&self, vote: Option<Vote>) -> Option<Duration> {
+        let vote = vote.filter(|vote| vote.committed && vote.leader_id.node_id != self.id)?;
+        let (leader, began) = (vote.leader_id.node_id, Instant::now());
+        let deadline = began + self.elections.shortest_timeout() / 2;
+        let is_gone =
+            match self.leadership.peer(leader)?.call(path::CONFIRM, wire::encode_vote(&vote), deadline).await
+            {
+                Ok(confirmed) => confirmed[..] == [0],
+                Err(CallError::NotSent { kind, .. }) => kind == Some(ErrorKind::ConnectionRefused),
+                // It has restarted.
+                Err(CallError::Refused { status, .. }) => status == StatusCode::SERVICE_UNAVAILABLE,
+                Err(CallError::Lost { .. }) => false,
+            };
+        let earlier = self.leadership.voters().last()?.range(..self.id).filter(|id| **id != leader).count();
+        // Even the first voter waits, so that the others have finished their probes.
+        let turn = TICK / 2 + (STAGGER + 2 * began.elapsed()) * earlier as u32;
+        is_gone.then(|| turn.min(self.elections.draw()))
     }
 
     async fn stand_against(&self, candidate: Vote) {

@@ -35,7 +35,7 @@ const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A snapshot that pins no more than this is never renewed. It exceeds a checkpoint's own files: the manifest is
-/// copied, and RocksDB starts a new one long before it has this size.
+/// copied, and the storage starts a new one long before it has this size.
 const MIN_PINNED_BYTES: u64 = 16 << 20;
 /// A snapshot is renewed when it alone keeps more than this fraction of its size on disk.
 const PINNED_DIVISOR: u64 = 8;

@@ -6,6 +6,8 @@
 //! one entry instead of alternating in two or three cohorts. If they do not return in time, lingering backs off, and
 //! meanwhile the next batch only has to match the average size in flight. Groups above [`LARGE`] are not counted, since
 //! they run concurrently with all others.
+//!
+//! On a slow network, a [`Pacer`] replaces these rules.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,6 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::LARGE;
+use super::pacer::Pacer;
 use super::queue::Pending;
 
 /// The number of pending groups from which batches linger.
@@ -25,6 +28,10 @@ const MAX_LINGER: Duration = Duration::from_millis(1);
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_millis(100);
 /// After `n` unsuccessful lingers in a row, `2^n` batches skip lingering. This caps `n`.
 const MAX_MISSES: u32 = 6;
+/// The minimum size while no batch may be dispatched, not even a full one.
+pub(super) const PAUSED: usize = usize::MAX;
+/// The number of paced batches that share one of the proposer's slots.
+pub(super) const PERMITS_PER_SLOT: u32 = 8;
 
 /// The in-flight batches of one route, and its linger state.
 #[derive(Debug, Default)]
@@ -34,8 +41,8 @@ pub(super) struct InFlight(Mutex<State>);
 struct State {
     count: usize,
     bytes: usize,
-    /// When the in-flight batches stop delaying the next.
-    given_up: Option<Instant>,
+    last_dispatch: Option<Instant>,
+    pacer: Option<Pacer>,
     /// Set while the next batch lingers for the clients of the last one.
     gathering: Option<Linger>,
     /// The number of batches to dispatch before lingering again.
@@ -54,15 +61,38 @@ struct Linger {
 impl State {
     /// When the minimum batch size expires; `None` if there is no minimum.
     fn until(&self, now: Instant) -> Option<Instant> {
-        let until = match self.count {
-            0 => self.gathering.map(|gathering| gathering.until),
-            _ => self.given_up,
+        let until = match (self.pacer, self.count) {
+            (Some(pacer), count) => self.last_dispatch.map(|last| last + pacer.interval(count)),
+            (None, 0) => self.gathering.map(|gathering| gathering.until),
+            (None, _) => self.last_dispatch.map(|last| last + STALL_TIMEOUT),
         };
         until.filter(|until| *until > now)
     }
 }
 
 impl InFlight {
+    /// Paces batches that spend `transit` on the network. `None` stops pacing.
+    pub(super) fn set_transit(&self, transit: Option<Duration>, concurrency: usize) {
+        let mut state = self.lock();
+        state.pacer = transit.map(|transit| {
+            let mut pacer = state.pacer.unwrap_or_default();
+            (pacer.transit, pacer.concurrency) = (transit, concurrency);
+            pacer
+        });
+    }
+
+    /// The permits that the next batch takes.
+    pub(super) fn permits(&self) -> u32 {
+        if self.lock().pacer.is_some() { 1 } else { PERMITS_PER_SLOT }
+    }
+
+    /// Records how long a batch was in flight.
+    pub(super) fn record_latency(&self, bytes: usize, latency: Duration) {
+        if let Some(pacer) = self.lock().pacer.as_mut().filter(|_| bytes <= LARGE) {
+            pacer.record(latency);
+        }
+    }
+
     /// Records the dispatch of a batch.
     pub(super) fn begin(&self, bytes: usize, now: Instant) {
         if bytes > LARGE {
@@ -71,7 +101,7 @@ impl InFlight {
         let mut state = self.lock();
         state.count += 1;
         state.bytes += bytes;
-        state.given_up = Some(now + STALL_TIMEOUT);
+        state.last_dispatch = Some(now);
         match state.gathering.take() {
             Some(gathering) if bytes < gathering.bytes => {
                 state.misses = (state.misses + 1).min(MAX_MISSES);
@@ -102,6 +132,9 @@ impl InFlight {
         let state = self.lock();
         if state.until(now).is_none() {
             return 0;
+        }
+        if state.pacer.is_some() {
+            return PAUSED;
         }
         match state.bytes.checked_div(state.count) {
             Some(usual) if state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS => usual.max(LARGE_ENOUGH),

@@ -21,6 +21,7 @@ mod group;
 mod in_flight;
 pub(crate) mod limits;
 mod outcome;
+mod pacer;
 mod queue;
 mod waiting;
 
@@ -31,7 +32,7 @@ use std::time::Duration;
 
 use adapter::CommandBuffer;
 use group::{Group, Source};
-use in_flight::InFlight;
+use in_flight::{InFlight, PAUSED, PERMITS_PER_SLOT};
 pub(crate) use outcome::Outcome;
 pub(crate) use queue::Pending;
 use queue::Queue;
@@ -138,13 +139,13 @@ pub(crate) struct LogLimiter {
 impl<C: Consensus> Proposer<C> {
     /// `limits` is called on each use, except that `max_inflight_entries` is fixed at creation.
     pub(crate) fn new(consensus: C, limits: impl Fn() -> Limits + Send + Sync + 'static) -> Arc<Self> {
-        let entries = Arc::new(Semaphore::new(limits().max_inflight_entries.max(1)));
+        let entries = slots(limits().max_inflight_entries.max(1));
         Arc::new(Self {
             consensus,
             limits: Box::new(limits),
             queue: Queue::default(),
             entries,
-            forwards: Arc::new(Semaphore::new(MAX_FORWARDS)),
+            forwards: slots(MAX_FORWARDS),
             entries_under_way: InFlight::default(),
             forwards_under_way: InFlight::default(),
             changed: Notify::new(),
@@ -247,14 +248,16 @@ impl<C: Consensus> Proposer<C> {
 
     /// Takes the next batch if it can be dispatched without waiting, and returns the future that completes it.
     fn next_at_once(self: &Arc<Self>) -> Option<SpawnOnDrop> {
-        let slot = Arc::clone(&self.entries).try_acquire_owned().ok()?;
+        let slot = Arc::clone(&self.entries).try_acquire_many_owned(self.entries_under_way.permits()).ok()?;
         if !self.queue.has_now(self.enough()) {
             return None;
         }
         match self.consensus.route() {
             Route::Here => self.next_entry(Some(slot)).map(SpawnOnDrop::new),
             Route::To(leader) => {
-                let slot = Arc::clone(&self.forwards).try_acquire_owned().ok()?;
+                let slot = Arc::clone(&self.forwards)
+                    .try_acquire_many_owned(self.forwards_under_way.permits())
+                    .ok()?;
                 self.next_forward(leader, Some(slot)).map(SpawnOnDrop::new)
             }
             Route::Nowhere => None,
@@ -271,7 +274,10 @@ impl<C: Consensus> Proposer<C> {
 
     /// The minimum size of the next batch in bytes.
     fn enough(&self) -> usize {
-        self.under_way().enough(self.queue.pending(), Instant::now()).min((self.limits)().max_batch_bytes)
+        match self.under_way().enough(self.queue.pending(), Instant::now()) {
+            PAUSED => PAUSED,
+            bytes => bytes.min((self.limits)().max_batch_bytes),
+        }
     }
 
     /// Waits until the queue holds the minimum batch size.
@@ -294,7 +300,7 @@ impl<C: Consensus> Proposer<C> {
     /// Waits for all locally proposed entries, and blocks new ones until the returned guard is dropped.
     pub(crate) async fn quiesce(&self) -> LogLimiter {
         let all = u32::try_from((self.limits)().max_inflight_entries.max(1)).unwrap_or(u32::MAX);
-        let entries = Arc::clone(&self.entries).acquire_many_owned(all).await.ok();
+        let entries = Arc::clone(&self.entries).acquire_many_owned(all * PERMITS_PER_SLOT).await.ok();
         LogLimiter { _entries: entries, _uploads: self.consensus.hold_uploads().await }
     }
 
@@ -302,6 +308,16 @@ impl<C: Consensus> Proposer<C> {
     #[cfg(test)]
     fn is_idle(&self) -> bool {
         self.queue.bytes_in_flight() == 0
+    }
+
+    /// Sets the network's round-trip times to a quorum and to the leader, where they call for pipelining.
+    pub(crate) fn set_round_trips(&self, quorum: Option<Duration>, leader: Option<Duration>) {
+        let concurrency = (self.limits)().max_inflight_entries;
+        self.entries_under_way.set_transit(quorum, concurrency);
+        // The leader's round trip to a quorum is assumed to be like this node's.
+        self.forwards_under_way
+            .set_transit(leader.into_iter().chain(quorum).reduce(|a, b| a + b), concurrency);
+        self.queue.wake_dispatcher();
     }
 
     /// Signals that the leader may have changed.
@@ -332,7 +348,7 @@ impl<C: Consensus> Proposer<C> {
         // Hold no slot while the batch fills, so that a submitter can dispatch it.
         let ready = async {
             self.has_enough().await;
-            free_slot(&self.entries).await
+            free_slot(&self.entries, &self.entries_under_way).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
         // The wait for a slot may have spanned a leadership transfer.
@@ -364,7 +380,7 @@ impl<C: Consensus> Proposer<C> {
     async fn pass_on(self: &Arc<Self>, leader: NodeId) {
         let ready = async {
             self.has_enough().await;
-            free_slot(&self.forwards).await
+            free_slot(&self.forwards, &self.forwards_under_way).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
         if !self.queue.has_now(self.enough()) || self.consensus.route() != Route::To(leader) {
@@ -414,9 +430,10 @@ impl<C: Consensus> Proposer<C> {
     }
 
     async fn submit(self: Arc<Self>, mut groups: Vec<Group>, slot: Option<OwnedSemaphorePermit>) {
-        let bytes = bytes_of(&groups);
+        let (bytes, began) = (bytes_of(&groups), Instant::now());
         let (commands, tickets) = self.attempt(&mut groups);
         let outcome = self.consensus.submit(&commands, &tickets).await;
+        self.entries_under_way.record_latency(bytes, began.elapsed());
         self.entries_under_way.end(bytes, self.queue.pending(), Instant::now());
         drop(slot);
         self.queue.wake_dispatcher();
@@ -430,12 +447,13 @@ impl<C: Consensus> Proposer<C> {
         mut groups: Vec<Group>,
         slot: Option<OwnedSemaphorePermit>,
     ) {
-        let bytes = bytes_of(&groups);
+        let (bytes, began) = (bytes_of(&groups), Instant::now());
         let (commands, tickets) = self.attempt(&mut groups);
         let deadlines: Vec<Instant> = groups.iter().map(|group| group.deadline).collect();
         let outcomes = {
             let mut forwarded = pin!(self.consensus.forward(leader, &commands, &tickets, &deadlines));
             let in_time = timeout(SLOT_TIMEOUT, &mut forwarded).await;
+            self.forwards_under_way.record_latency(bytes, began.elapsed());
             self.forwards_under_way.end(bytes, self.queue.pending(), Instant::now());
             drop(slot);
             self.queue.wake_dispatcher();
@@ -463,9 +481,13 @@ impl<C: Consensus> Proposer<C> {
     }
 }
 
+fn slots(count: usize) -> Arc<Semaphore> {
+    Arc::new(Semaphore::new(count * PERMITS_PER_SLOT as usize))
+}
+
 /// Acquires a slot. The semaphores are never closed, so this always returns `Some`.
-async fn free_slot(slots: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
-    Arc::clone(slots).acquire_owned().await.ok()
+async fn free_slot(slots: &Arc<Semaphore>, in_flight: &InFlight) -> Option<OwnedSemaphorePermit> {
+    Arc::clone(slots).acquire_many_owned(in_flight.permits()).await.ok()
 }
 
 fn bytes_of(groups: &[Group]) -> usize {

@@ -390,3 +390,20 @@ async fn hung_forwards_around_the_concurrency_limit() {
         assert_eq!(count - bench.proposer.consensus.lost.load(SeqCst), count.min(MAX_FORWARDS));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn batches_overlap_at_even_intervals_on_a_slow_network_up_to_their_limit() {
+    let bench = Bench::with(Route::Here, Vec::new(), 0, Duration::from_secs(5));
+    // A batch every 12 ms, and a write every 5 ms.
+    bench.proposer.set_round_trips(Some(Duration::from_millis(144)), None);
+    let mut writes = Vec::new();
+    for _ in 0..60 {
+        writes.push(bench.propose(1, 10).await);
+    }
+    assert_eq!(bench.batches()[..6], [1, 1, 2, 2, 3, 2]);
+    assert_eq!(bench.batches().len(), 2 * PERMITS_PER_SLOT as usize);
+    bench.let_through(writes.len());
+    for write in writes {
+        write.await.unwrap().unwrap();
+    }
+}

@@ -1,7 +1,7 @@
 //! The leader lease: the period in which no other leader can have been elected.
 //!
 //! A follower that accepts an AppendEntries promises not to vote for any node, itself included, for
-//! `raft.election_timeout_max`, and its reply states that duration. openraft honours the promise in vote requests, even
+//! an election timeout, and its reply states that duration. openraft honours the promise in vote requests, even
 //! after a restart, and [`crate::election::state`] does so for the node's own candidacy. With promises from a quorum,
 //! no other leader can be elected until the earliest expires: an election needs one of those voters or this leader. The
 //! leader persists a vote before granting it, so a lease read checks the persisted vote last.

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
-use super::{Failure, Server, stopping};
+use super::{Failure, Server, starting, stopping};
 use crate::health::alarms::Kind;
 use crate::network::frames::RpcKind;
 use crate::network::gate::Caller;
@@ -70,6 +70,9 @@ impl Server {
                     return Err(Failure(StatusCode::INSUFFICIENT_STORAGE, "its disk is full".to_owned()));
                 }
                 wire::encode_appended(&answer, promise).into()
+            }
+            RpcKind::Vote if self.elections.has_inherited_promise() && node.vote().committed => {
+                return Err(starting());
             }
             RpcKind::Vote => {
                 let rpc: VoteRequest<NodeId> = wire::decode(&body)?;

@@ -1,4 +1,4 @@
-//! A snapshot that is a checkpoint of the embedded engine: a directory of hard links to its files.
+//! A snapshot that is a checkpoint of the storage: a directory of hard links to its files.
 //!
 //! The snapshot stream is generated from it on demand, by a thread that runs a few blocks ahead of the reader, and is
 //! never stored. The same checkpoint always gives the same bytes.

@@ -22,12 +22,20 @@ impl Reserve {
 
     /// Fails if this many more bytes would use the reserve.
     pub(crate) fn admit(&mut self, bytes: usize) -> io::Result<()> {
+        self.admit_with(bytes, crate::disk_space::free_and_total)
+    }
+
+    fn admit_with(
+        &mut self,
+        bytes: usize,
+        measure: impl FnOnce(&Path) -> Option<[u64; 2]>,
+    ) -> io::Result<()> {
         self.unchecked += bytes;
         if self.unchecked < CHECK_BYTES {
             return Ok(());
         }
         self.unchecked = 0;
-        let Some([free, total]) = crate::disk_space::free_and_total(&self.path) else { return Ok(()) };
+        let Some([free, total]) = measure(&self.path) else { return Ok(()) };
         if free.saturating_sub(bytes as u64) >= RESERVE_BYTES.min(total / PARTS) {
             return Ok(());
         }
@@ -47,5 +55,25 @@ impl<W: Write> Write for ReserveCheckingWriter<W> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_stop_at_the_reserve() {
+        let admits = |bytes, free, total| {
+            Reserve::beside(Path::new("")).admit_with(bytes, |_| Some([free, total])).is_ok()
+        };
+        assert_eq!(
+            [CHECK_BYTES - 1, CHECK_BYTES, CHECK_BYTES + 1].map(|bytes| admits(bytes, 0, u64::MAX)),
+            [true, false, false]
+        );
+        for (reserve, total) in [(RESERVE_BYTES, u64::MAX), (1000, 1000 * PARTS)] {
+            let leaves = |rest| admits(CHECK_BYTES, CHECK_BYTES as u64 + rest, total);
+            assert_eq!([reserve - 1, reserve, reserve + 1].map(leaves), [false, true, true]);
+        }
     }
 }

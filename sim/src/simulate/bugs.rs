@@ -13,7 +13,7 @@ pub(crate) struct Planted {
     pub(crate) name: &'static str,
 }
 
-const PLANTED: [Planted; 12] = [
+const PLANTED: [Planted; 13] = [
     Planted { bug: Bug::VoteNotSynced, name: "vote-not-synced" },
     Planted { bug: Bug::AckBeforeSync, name: "ack-before-sync" },
     Planted { bug: Bug::LeaderCountsUnsynced, name: "leader-counts-unsynced" },
@@ -26,6 +26,7 @@ const PLANTED: [Planted; 12] = [
     Planted { bug: Bug::HeartbeatsWithoutQuorum, name: "heartbeats-without-quorum" },
     Planted { bug: Bug::WipedNodeVotes, name: "wiped-node-votes" },
     Planted { bug: Bug::ExpiryByWallClock, name: "expiry-by-wall-clock" },
+    Planted { bug: Bug::PipelineCountsSent, name: "pipeline-counts-sent" },
 ];
 
 pub(crate) fn parser() -> impl TypedValueParser<Value = Planted> {

@@ -5,7 +5,7 @@
 
 const { setTimeout: sleep } = require('node:timers/promises');
 
-const { MODE, QUEUE, PASSWORD: password } = process.env;
+const { MODE, QUEUE, JOB_RATE, PASSWORD: password } = process.env;
 const NODES = process.env.NODES.split(',').map((node) => node.split(':')).map(([host, port]) => ({ host, port: Number(port) }));
 const TIMEOUTS = { socketTimeout: 5000, connectTimeout: 1000 };
 
@@ -91,7 +91,7 @@ async function main(library, role) {
     const job = String(Date.now());
     await enqueue(job);
     report('sent', job);
-  }, 200);
+  }, 1000 / JOB_RATE);
 }
 
 main(...process.argv.slice(2));

@@ -17,7 +17,8 @@ NODES = [(host, int(port)) for host, port in (node.split(":") for node in os.env
 TIMEOUTS = {"socket_timeout": 5, "socket_connect_timeout": 1}
 # By default, redis-py retries a dead sentinel for seconds before it asks the next one.
 SENTINEL = {"password": PASSWORD, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)}
-RQ_BACKLOG = 25
+RQ_BACKLOG = 3
+INTERVAL = 1 / float(os.environ["JOB_RATE"])
 
 
 def report(event, text):
@@ -75,7 +76,7 @@ def with_rq():
     def enqueue(job):
         # A job costs the worker many round trips. On a busy machine, it would fall ever further behind.
         while queue.count >= RQ_BACKLOG:
-            time.sleep(0.2)
+            time.sleep(INTERVAL)
         queue.enqueue("jobs.perform", job)
 
     return enqueue, work
@@ -108,7 +109,7 @@ def main(library, role):
     if role == "worker":
         work()
     else:
-        repeat(produce, 0.2)
+        repeat(produce, INTERVAL)
 
 
 if __name__ == "__main__":

@@ -38,7 +38,7 @@ else
     job = (Time.now.to_f * 1000).to_i
     Job.perform_async(job)
     report('sent', job)
-    sleep 0.2
+    sleep 1 / Float(ENV.fetch('JOB_RATE'))
   rescue StandardError => e
     report('error', e.inspect)
     sleep 0.1

@@ -1,7 +1,6 @@
 //! `--growth`: how performance scales with node count, connection count, value size and data size. Produces a table and
 //! a chart for each.
 
-mod chart;
 pub(crate) mod stored;
 
 use std::fmt::Write;
@@ -19,7 +18,7 @@ use crate::report::Sample;
 use crate::systems::{self, System, Target};
 use crate::{Load, Options, preload};
 
-use self::chart::Line;
+use crate::chart::{self, Line};
 
 /// What grows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -15,7 +15,7 @@ use crate::data::{Data, Keys};
 use crate::report::quantile;
 use crate::resp;
 
-use super::chart::Line;
+use crate::chart::Line;
 
 /// Bytes of a value.
 pub(crate) const VALUE: usize = 1000;

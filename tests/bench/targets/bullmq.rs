@@ -2,8 +2,10 @@
 
 use std::process::Command;
 
+use tests::process::cpu_seconds;
+
 use crate::report::median;
-use crate::systems::{System, Systems, cpu_seconds};
+use crate::systems::{System, Systems};
 
 use super::Plan;
 use super::table::{Bound, Measured, Table, figure};

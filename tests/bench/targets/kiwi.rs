@@ -6,10 +6,11 @@ use tests::cluster::Cluster;
 use tests::kiwi::Kiwi;
 
 use super::Plan;
-use super::rates::{ROWS, Row, Sample, Setup, prepare, sample};
+use super::rates::{ROWS, Row, STRINGS, Sample, sample};
 use super::table::{Bound, Measured, Table, figure};
 use super::wire::Connection;
 use crate::report::median;
+use crate::resp;
 use crate::systems::{self, System};
 
 /// The connections and the pipeline length at which Kiwi is fastest.
@@ -29,7 +30,7 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
     let (bare, (_nodes, embedded)) =
         (System::at(kiwi.port, vec![kiwi.pid()]), systems::nodes(3, &plan.settings()));
     for system in [&bare, &embedded, &sidecars(&cluster)] {
-        prepare(system.port(), Setup::Strings).expect("the preload");
+        resp::preload(system.port(), STRINGS);
     }
     cluster.settle();
     let [set, get] = ["SET of 100 bytes", "GET of 100 bytes"].map(|name| {

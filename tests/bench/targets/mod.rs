@@ -1,10 +1,12 @@
 //! `--targets`: the performance targets of the storage engine. Each part prints a Markdown table with the measured
 //! value, the target, and whether the target is met.
 
+mod bloom;
 mod bullmq;
 mod churn;
 mod kiwi;
 mod large;
+mod latency;
 mod paired;
 mod probe;
 mod rates;
@@ -33,8 +35,12 @@ enum Part {
     Scaling,
     /// CPU time per step before and after many elements have passed through.
     Churn,
-    /// Throughput of three nodes relative to one Redis.
+    /// Throughput of three nodes, and the CPU time of the busiest, relative to one Redis.
     Rates,
+    /// The latency of a write in round trips, with 10 ms and 100 ms between the nodes.
+    RoundTrips,
+    /// The pause of writes after a leader is killed.
+    Failover,
     /// CPU time per write with the comparison of effects, relative to without.
     Effects,
     /// CPU time per command relative to the binary of --baseline.
@@ -49,6 +55,8 @@ enum Part {
     Kiwi,
     /// The time of VSIM relative to Redis's exact search, and to Kiwi's with KIWI_BIN.
     Vectors,
+    /// CPU time of BF.ADD on a filter of 100 MB, relative to one of 1 MB.
+    Bloom,
 }
 
 /// The options of `--targets`.
@@ -150,6 +158,12 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     if is_selected(Part::Rates) {
         rates::measure(&plan, &mut table, &mut others);
     }
+    if is_selected(Part::RoundTrips) {
+        latency::round_trips(&plan, &mut table);
+    }
+    if is_selected(Part::Failover) {
+        latency::failover(&plan, &mut table);
+    }
     if is_selected(Part::Effects) {
         paired::effects(&plan, &mut table);
     }
@@ -164,6 +178,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Large) {
         large::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Bloom) {
+        bloom::measure(&plan, &mut table);
     }
     if is_selected(Part::Kiwi) {
         kiwi::measure(&plan, &mut table);

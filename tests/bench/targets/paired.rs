@@ -60,7 +60,10 @@ fn compare(
         }
         let changed = select(round);
         let run = |at: usize| sample(&systems.all()[at], row, plan.sample_time(1.0, 0.6), round);
-        let samples = runtime.block_on(async { tokio::try_join!(run(changed), run(1 - changed)) })?;
+        // The sample that starts first runs under other conditions, so the two take turns.
+        let first = (changed + round) % 2;
+        let (early, late) = runtime.block_on(async { tokio::try_join!(run(first), run(1 - first)) })?;
+        let samples = if first == changed { (early, late) } else { (late, early) };
         with.push(samples.0);
         without.push(samples.1);
     }

@@ -15,11 +15,12 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tests::cluster::Cluster;
+use tests::process::cpu_seconds;
 use tests::process::waits_for_disk;
 use tests::raw::Client;
 
 use crate::data::{Data, Keys};
-use crate::systems::{self, cpu_seconds};
+use crate::systems;
 
 use super::template::{self, FIRST};
 use super::wire::Connection;

@@ -1,4 +1,4 @@
-//! The throughput of three nodes relative to one Redis with `appendfsync always`, measured in turn.
+//! The throughput and CPU time of three nodes relative to one Redis with `appendfsync always`, measured in turn.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use tests::process::cpu_seconds;
 
 use crate::data::{Data, Keys};
 use crate::operation::Operation;
@@ -27,7 +29,7 @@ const ELEMENTS: u64 = 100_000;
 /// The share of a sample's duration that runs before it, unmeasured.
 const WARM_UP: f64 = 0.2;
 
-const STRINGS: Data = Data { keys: ELEMENTS, value: 100 };
+pub(super) const STRINGS: Data = Data { keys: ELEMENTS, value: 100 };
 const HASHES: Setup = Setup::Fill("<<HSET hash:{e} name user{e} visits 1 seen {e};>>");
 const SORTED_SET: Setup = Setup::Fill("ZADD zset <<{e} member:{e}>>");
 
@@ -55,7 +57,10 @@ enum Request {
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
+    /// The minimum rate, relative to Redis.
     target: f64,
+    /// The maximum CPU time of the busiest node, relative to Redis.
+    cpu_target: Option<f64>,
     pub(super) clients: usize,
     pub(super) pipeline: usize,
     pub(super) setup: Setup,
@@ -63,34 +68,45 @@ pub(super) struct Row {
 }
 
 impl Row {
+    const fn cpu(self, target: f64) -> Self {
+        Self { cpu_target: Some(target), ..self }
+    }
+
+    const fn one_client(self) -> Self {
+        Self { clients: 1, ..self }
+    }
+
     pub(super) fn needs_setup(&self, round: usize) -> bool {
         round == 0 || matches!(self.setup, Setup::Supply(..))
     }
 }
 
 const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, clients: CLIENTS, pipeline: PIPELINE, setup, request }
+    Row { name, target, cpu_target: None, clients: CLIENTS, pipeline: PIPELINE, setup, request }
 }
 
 const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, clients: CLIENTS, pipeline: 1, setup, request }
+    Row { name, target, cpu_target: None, clients: CLIENTS, pipeline: 1, setup, request }
 }
 
 pub(super) const ROWS: &[Row] = &[
-    pipelined("SET of 100 bytes", 0.7, Setup::Strings, Request::Operation(Operation::Set, STRINGS)),
+    pipelined("SET of 100 bytes", 0.75, Setup::Strings, Request::Operation(Operation::Set, STRINGS)).cpu(1.0),
     pipelined("SET EX", 0.5, Setup::Empty, Request::Text("SET session:{r} {any}-{any}-{any} EX 3600")),
     pipelined(
         "HSET of three fields",
-        0.45,
+        0.6,
         HASHES,
         Request::Text("HSET hash:{r} name user{r} visits {index} seen {any}"),
-    ),
-    pipelined("LPUSH", 0.45, Setup::Empty, Request::Text("LPUSH list job:{any}")),
-    pipelined("RPOP", 0.45, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list")),
+    )
+    .cpu(1.2),
+    pipelined("LPUSH", 0.6, Setup::Empty, Request::Text("LPUSH list job:{any}")).cpu(1.2),
+    pipelined("RPOP", 0.6, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list"))
+        .cpu(1.2),
     pipelined("XADD", 0.45, Setup::Empty, Request::Operation(Operation::XAdd, STRINGS)),
-    pipelined("SADD", 0.45, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}")),
-    pipelined("ZADD", 0.45, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")),
-    pipelined("limiter script", 0.5, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)),
+    pipelined("SADD", 0.6, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}"))
+        .cpu(1.2),
+    pipelined("ZADD", 0.55, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")).cpu(1.5),
+    pipelined("limiter script", 0.6, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)).cpu(1.3),
     pipelined("GET of 100 bytes", 0.85, Setup::Strings, Request::Operation(Operation::Get, STRINGS)),
     pipelined("HGETALL of three fields", 0.7, HASHES, Request::Text("HGETALL hash:{r}")),
     pipelined("ZRANGE of the first ten", 0.6, SORTED_SET, Request::Text("ZRANGE zset 0 9")),
@@ -102,17 +118,25 @@ pub(super) const ROWS: &[Row] = &[
     ),
     unpipelined(
         "ZPOPMIN",
-        0.5,
+        0.6,
         Setup::Supply("ZADD zset <<{e} member:{e}>>", ELEMENTS),
         Request::Text("ZPOPMIN zset"),
-    ),
+    )
+    .cpu(1.2),
     unpipelined("ZRANK among 100,000", 0.4, SORTED_SET, Request::Text("ZRANK zset member:{r}")),
     unpipelined(
         "SET of 10 KB",
-        0.4,
+        0.55,
         Setup::Empty,
         Request::Operation(Operation::Set, Data { keys: 10_000, value: 10_000 }),
-    ),
+    )
+    .cpu(2.0),
+    unpipelined("SET, one client", 0.5, Setup::Strings, Request::Operation(Operation::Set, STRINGS))
+        .one_client()
+        .cpu(2.5),
+    unpipelined("GET, one client", 0.5, Setup::Strings, Request::Operation(Operation::Get, STRINGS))
+        .one_client(),
+    pipelined("SET and GET in turn", 0.55, Setup::Strings, Request::Operation(Operation::SetGet, STRINGS)),
 ];
 
 /// One sample of one system.
@@ -120,24 +144,39 @@ pub(super) struct Sample {
     pub(super) per_second: f64,
     /// CPU microseconds per operation and process.
     pub(super) cpu: f64,
+    /// The same for each process, the leader first.
+    cpu_by_process: Vec<f64>,
 }
 
 pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut ExternalLoad) {
     let title = format!("Rates: three nodes beside one Redis with appendfsync always, {CLIENTS} clients");
-    table.start(&title, &["pipeline", "ops/s", "Redis ops/s", "CPU µs per node", "Redis CPU µs", "ratio"]);
+    table.start(
+        &title,
+        &["pipeline", "ops/s", "Redis ops/s", "leader's CPU µs", "follower's", "Redis's", "ratio"],
+    );
+    let mut busiest = Vec::new();
     for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
         // New servers for each row, so that none pays for the compactions or snapshots that another caused.
         let systems = Systems::beside_redis(&plan.settings());
-        table.row(row.name, Bound::AtLeast(row.target), compare(plan, row, systems.all(), others));
+        let rate = compare(plan, row, systems.all(), others).map(|[rate, cpu]| {
+            busiest.extend(row.cpu_target.map(|target| (row.name, target, cpu)));
+            rate
+        });
+        table.row(row.name, Bound::AtLeast(row.target), rate);
+    }
+    table.start("CPU time per operation: the busiest node beside Redis", &["µs", "ratio"]);
+    for (name, target, cpu) in busiest {
+        table.row(name, Bound::AtMost(target), Ok(cpu));
     }
 }
 
+/// Returns the ratios of the rate and of the busiest node's CPU time.
 fn compare(
     plan: &Plan,
     row: &Row,
     systems: &[System],
     others: &mut ExternalLoad,
-) -> Result<Measured, String> {
+) -> Result<[Measured; 2], String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
     let mut samples = [Vec::new(), Vec::new()];
@@ -153,11 +192,24 @@ fn compare(
         }
     }
     let [ours, redis] = &samples;
-    let rate = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.per_second).collect()));
-    let cpu = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.cpu).collect()));
-    let ratios = ours.iter().zip(redis).map(|(ours, redis)| ours.per_second / redis.per_second);
-    let details = vec![row.pipeline.to_string(), rate(ours), rate(redis), cpu(ours), cpu(redis)];
-    Ok(Measured { details, value: median(ratios.collect()) })
+    type Figure = fn(&Sample) -> f64;
+    let cell = |samples: &[Sample], of: Figure| figure(median(samples.iter().map(of).collect()));
+    let ratio =
+        |of: Figure| median(ours.iter().zip(redis).map(|(ours, redis)| of(ours) / of(redis)).collect());
+    let [rate, first, second, busiest]: [Figure; 4] = [
+        |sample| sample.per_second,
+        |sample| sample.cpu_by_process[0],
+        |sample| sample.cpu_by_process[1],
+        |sample| sample.cpu_by_process.iter().copied().fold(0.0, f64::max),
+    ];
+    let cells = [(ours, rate), (redis, rate), (ours, first), (ours, second), (redis, first)];
+    let details = std::iter::once(row.pipeline.to_string())
+        .chain(cells.map(|(samples, of)| cell(samples, of)))
+        .collect();
+    Ok([
+        Measured { details, value: ratio(rate) },
+        Measured { details: vec![cell(ours, busiest)], value: ratio(busiest) },
+    ])
 }
 
 pub(super) fn prepare(port: u16, setup: Setup) -> Result<(), String> {
@@ -187,10 +239,13 @@ pub(super) async fn sample(
     }
     let supply = if let Setup::Supply(_, count) = row.setup { count } else { u64::MAX };
     let warm_up = drive(&mut clients, time.mul_f64(WARM_UP), (supply as f64 * WARM_UP) as u64).await?;
-    let (began, before) = (Instant::now(), system.usage());
+    let used = || system.pids.iter().map(|pid| cpu_seconds(*pid));
+    let (began, before) = (Instant::now(), Vec::from_iter(used()));
     let operations = drive(&mut clients, time, supply - warm_up).await? as f64;
-    let (seconds, cpu) = (began.elapsed().as_secs_f64(), system.usage().since(before).cpu);
-    Ok(Sample { per_second: operations / seconds, cpu: cpu * 1e6 / operations / system.pids.len() as f64 })
+    let cpu_by_process =
+        Vec::from_iter(used().zip(before).map(|(after, before)| (after - before) * 1e6 / operations));
+    let cpu = cpu_by_process.iter().sum::<f64>() / cpu_by_process.len() as f64;
+    Ok(Sample { per_second: operations / began.elapsed().as_secs_f64(), cpu, cpu_by_process })
 }
 
 /// Keeps all clients busy for `time`, or for `limit` operations. Returns how many operations they completed.
@@ -242,7 +297,8 @@ impl<'a> Client<'a> {
         self.request.clear();
         (0..self.row.pipeline).for_each(|_| self.write_request());
         self.stream.write_all(&self.request).await.map_err(|error| error.to_string())?;
-        let mut missing = self.row.pipeline;
+        let is_pair = matches!(self.row.request, Request::Operation(Operation::SetGet, _));
+        let mut missing = self.row.pipeline * (1 + usize::from(is_pair));
         while missing > 0 {
             let read = self.stream.read(&mut self.buffer).await.map_err(|error| error.to_string())?;
             missing -= self.replies.feed(&self.buffer[..read])?;

@@ -1,5 +1,7 @@
 //! Partitions a cluster whose nodes reach each other through relays.
 
+use std::time::Duration;
+
 use super::Cluster;
 use crate::engine::Engine;
 use crate::link::Link;
@@ -7,9 +9,14 @@ use crate::link::Link;
 impl Cluster {
     /// Starts nodes that reach each other through links, and waits for a leader.
     pub fn start_linked(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
+        Self::start_distant(engines, settings, Duration::ZERO)
+    }
+
+    /// Like [`Self::start_linked`], with this round-trip time between any two nodes.
+    pub fn start_distant(engines: &[Engine], settings: &[(&str, &str)], round_trip: Duration) -> Self {
         let mut cluster = Self::prepare(engines, settings);
         for node in &mut cluster.nodes {
-            node.link = Some(Link::to(node.raft_port));
+            node.link = Some(Link::with_latency(node.raft_port, round_trip));
         }
         cluster.form();
         cluster

@@ -1,4 +1,15 @@
-//! The state and resource usage of a process, from `/proc`.
+//! The state and resource usage of a process.
+
+use std::time::Duration;
+
+use nix::time::ClockId;
+use nix::unistd::Pid;
+
+/// The CPU time of a process, user and system.
+pub fn cpu_seconds(pid: u32) -> f64 {
+    let clock = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed())).unwrap();
+    Duration::from(clock.now().unwrap()).as_secs_f64()
+}
 
 /// Whether every thread of a process is stopped.
 pub fn hangs(pid: u32) -> bool {

@@ -37,6 +37,8 @@ fn reads_probes_status_and_health_name_a_long_command() {
     for (command, is_success) in [("status", true), ("health", false)] {
         let output = Command::new(binary()).args(["ctl", "--addr", &address, command]).output().unwrap();
         let table = String::from_utf8_lossy(&output.stdout);
-        assert_eq!((table.matches(BUSY).count(), output.status.success()), (3, is_success), "{table}");
+        let (conditions, rows): (Vec<_>, Vec<_>) =
+            table.lines().filter(|line| line.contains(BUSY)).partition(|line| line.starts_with("busy ("));
+        assert_eq!((rows.len(), conditions.len(), output.status.success()), (3, 3, is_success), "{table}");
     }
 }

@@ -429,9 +429,19 @@ fn wrapper_commands_emit_the_events_of_their_inner_commands() {
     bench.hidden(&["raft.adopt", "begin", "1", "1"]);
 
     let rules: BTreeSet<String> = RULES.iter().map(|rule| name_of(rule)).collect();
-    // Publishing and ACL changes modify no client key, and `raft.as` emits the events of its inner command.
+    // Publishing, watching, caching and ACL changes modify no client key, and `raft.as` emits the events of its inner command.
     // `tests/interop/eviction` checks the notifications of evictions.
-    let known = ["raft.expire", "raft.evict", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
+    let known = [
+        "raft.expire",
+        "raft.evict",
+        "publish",
+        "spublish",
+        "raft.acl",
+        "raft.as",
+        "raft.source",
+        "raft.watch",
+        "raft.cache_script",
+    ];
     let others = writers().into_iter().filter(|(name, spec)| {
         // This Redis lacks newer commands. They are covered below and in `tests/interop/commands`.
         !rules.contains(&name[..]) && !known.contains(&&name[..]) && spec.since < "7.4.0"

@@ -1,7 +1,7 @@
 //! Scripts and functions: compared with Redis, on every node of a cluster, through failovers, and past their limits.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
@@ -15,7 +15,7 @@ use tests::differential::resp::Frame;
 use tests::differential::server::RedisServer;
 use tests::differential::{call, show};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
-use tests::process::memory;
+use tests::process::{cpu_seconds, memory};
 use tests::raw::Client;
 use tests::solo::Solo;
 
@@ -365,7 +365,6 @@ fn scripts_are_rejected_while_debug_mode_is_requested() {
 
 /// Scripts that would run forever, exhaust memory, or both.
 const RUNAWAYS: &[&str] = &[
-    "while true do end",
     "local t = {} while true do t[#t + 1] = {#t} end",
     "local s = 'x' while true do s = s .. s end",
     "local s = '' for i = 1, 1e9 do s = s .. i end",
@@ -405,12 +404,20 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
             ("SET other 1", "+OK"),
         ]);
         client.check(&[("SELECT 0", "+OK")]);
+        // Three nodes run each script on the same cores, so the bound is on CPU time, relative to an empty loop.
+        client.stream.set_read_timeout(Some(Duration::from_secs(300))).unwrap();
+        let mut cost = |eval: &str, script: &str| {
+            let before = cpu_seconds(cluster.pid(follower));
+            let reply = format!("{:?}", client.call(&args(&[eval, script, "1", "k"])));
+            assert!(reply.starts_with("-ERR "), "{eval} {script}: {reply}");
+            cpu_seconds(cluster.pid(follower)) - before
+        };
+        let evals = ["EVAL", "EVAL_RO"];
+        let empty_loop = evals.map(|eval| cost(eval, "while true do end"));
         for script in RUNAWAYS {
-            for eval in ["EVAL", "EVAL_RO"] {
-                let began = Instant::now();
-                let reply = format!("{:?}", client.call(&args(&[eval, script, "1", "k"])));
-                assert!(reply.starts_with("-ERR "), "{eval} {script}: {reply}");
-                assert!(began.elapsed() < Duration::from_secs(30), "{eval} {script}: {:?}", began.elapsed());
+            for (eval, unit) in evals.into_iter().zip(empty_loop) {
+                let ratio = cost(eval, script) / unit;
+                assert!(ratio < 15.0, "{eval} {script}: {ratio:.1} times an empty loop");
             }
         }
         client.check(&[

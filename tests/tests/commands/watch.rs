@@ -110,7 +110,7 @@ fn words(line: &str) -> Vec<&[u8]> {
 }
 
 #[test]
-fn watch_detects_expiry_but_not_a_missing_key_created_and_deleted() {
+fn watch_detects_expiry() {
     let cluster = start(Engine::Embedded);
     let mut watching = Client::connect(cluster.nodes[0].port);
     let mut other = Client::connect(cluster.nodes[1].port);
@@ -120,12 +120,55 @@ fn watch_detects_expiry_but_not_a_missing_key_created_and_deleted() {
     thread::sleep(Duration::from_millis(1050));
     watching.check(&[("MULTI", ok), ("SET k 1", queued)]);
     assert_eq!(watching.ask("EXEC"), "null-array", "it has expired meanwhile");
-    // The one difference to Redis: a key has no revision while it is missing.
-    watching.check(&[("WATCH none", ok)]);
-    other.ask("SET none 1");
-    other.ask("DEL none");
-    watching.check(&[("MULTI", ok), ("SET k 1", queued)]);
-    assert_eq!(watching.ask("EXEC"), "[+OK]");
+}
+
+#[test]
+fn watch_detects_a_missing_key_that_is_created_and_deleted() {
+    engine::on_each(|engine| {
+        let cluster = start(engine);
+        cluster.wait_for_newest_version();
+        let [mut watching, mut other] = [0, 1].map(|node| Client::connect(cluster.nodes[node].port));
+        for (lines, aborts) in [
+            ("SET lock 1; DEL lock", true),
+            ("SET lock 1; DEL lock; WATCH lock; UNWATCH", true),
+            ("EVAL redis.call('RPUSH','lock',1)redis.call('LPOP','lock') 0", true),
+            ("HSET a f 1; COPY a lock; FLUSHALL", true),
+            ("SET a 1; RENAME a lock; MOVE lock 1", true),
+            ("SWAPDB 0 1; SWAPDB 0 1", true),
+            ("SET a 1; DEL a lock; FLUSHALL; SWAPDB 0 1; WATCH lock; UNWATCH", false),
+        ] {
+            for queued in ["SET x 1", "GET x"] {
+                watching.check(&[("WATCH lock", "+OK"), ("MULTI", "+OK"), (queued, "+QUEUED")]);
+                lines.split("; ").for_each(|line| assert!(!other.ask(line).starts_with('-'), "{line}"));
+                assert_eq!(watching.ask("EXEC") == "null-array", aborts, "{lines}; {queued}");
+                other.ask("DEL lock");
+            }
+        }
+        cluster.settle();
+        cluster.assert_equal_digests();
+    });
+}
+
+#[test]
+fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
+    let cluster = start(Engine::Embedded);
+    cluster.wait_for_newest_version();
+    thread::scope(|scope| {
+        for mut client in cluster.ports().into_iter().map(Client::connect) {
+            scope.spawn(move || {
+                let mut done = 0;
+                while done < 30 {
+                    client.check(&[("WATCH lock", "+OK")]);
+                    let next = client.ask("GET count").trim_matches('"').parse().unwrap_or(0) + 1;
+                    for line in ["MULTI", "SET lock 1", &format!("SET count {next}"), "DEL lock"] {
+                        client.ask(line);
+                    }
+                    done += u32::from(client.ask("EXEC") != "null-array");
+                }
+            });
+        }
+    });
+    Client::connect(cluster.nodes[0].port).check(&[("GET count", "\"90\"")]);
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_cl
     });
 
     cluster.isolate(leader);
-    client.await_info("replication", "role:slave");
+    client.await_info("replication", "master_link_status:down");
     assert!(waiting.iter().all(|client| is_closed(client, WAIT_TIMEOUT)));
     assert!(client.ask("ROLE").starts_with(r#"["slave""#));
     assert!(client.ask("CLUSTER INFO").contains("cluster_state:fail"));
@@ -37,7 +37,7 @@ fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_cl
     client.check(&[("SET k v", "-CLUSTERDOWN No raft leader")]);
 
     cluster.mend_all();
-    client.await_info("replication", "role:master");
+    wait_for("a majority", || !client.ask("INFO replication").contains("master_link_status:down"));
 }
 
 #[test]
@@ -45,7 +45,8 @@ fn a_follower_that_reaches_only_its_leader_among_five_has_no_majority() {
     let mut cluster = Cluster::start(&[Embedded; 5]);
     let leader = cluster.leader();
     (2..5).for_each(|step| cluster.kill((leader + step) % 5));
-    Client::connect(cluster.nodes[(leader + 1) % 5].port).await_info("replication", "role:slave");
+    Client::connect(cluster.nodes[(leader + 1) % 5].port)
+        .await_info("replication", "master_link_status:down");
 }
 
 #[test]
@@ -75,10 +76,27 @@ fn retryable_replies_distinguish_rejected_from_unknown_and_an_undelivered_job_is
     ]);
 
     signal_others(Signal::SIGCONT);
-    client.await_info("replication", "role:master");
+    wait_for("a majority", || !client.ask("INFO replication").contains("master_link_status:down"));
     let mut client = connect();
     client.check(&[("INCR n", ":1")]);
     wait_for("the job to be back", || client.ask("LRANGE jobs 0 -1") == r#"["a", "b"]"#);
+}
+
+#[test]
+fn a_follower_without_a_majority_disconnects_the_clients_that_it_keeps_rejecting() {
+    let mut cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
+    let leader = cluster.leader();
+    let port = cluster.nodes[(leader + 1) % 3].port;
+    [(leader + 2) % 3, leader].into_iter().for_each(|node| cluster.kill(node));
+    let mut observer = Client::connect(port);
+    // The second client connects while there is no majority.
+    for _ in 0..2 {
+        let (connected, mut client) = (std::time::Instant::now(), Client::connect(port));
+        observer.await_info("replication", "master_link_status:down");
+        wait_for("the disconnection", || client.try_ask("GET k").is_err());
+        assert!(connected.elapsed().as_secs() >= 5);
+    }
+    observer.check(&[("PING", "+PONG")]);
 }
 
 #[test]

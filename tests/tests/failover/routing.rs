@@ -153,7 +153,8 @@ fn without_a_majority_a_command_waits_and_is_rejected() {
     let () = ask(&mut connection, "CLUSTER SLOTS").unwrap();
     cluster.kill(leader);
     cluster.kill((leader + 2) % 3);
-    tests::raw::Client::connect(cluster.nodes[survivor].port).await_info("replication", "role:slave");
+    tests::raw::Client::connect(cluster.nodes[survivor].port)
+        .await_info("replication", "master_link_status:down");
     let began = Instant::now();
     assert_eq!(error_of(&mut connection, "SET k v"), "CLUSTERDOWN No raft leader");
     assert!(began.elapsed() > Duration::from_millis(900), "{:?}", began.elapsed());

@@ -73,6 +73,26 @@ fn both_ports_describe_the_cluster_and_announce_a_new_leader() {
 }
 
 #[test]
+fn each_of_several_quick_switches_is_announced() {
+    let cluster = Cluster::start(&[Embedded; 3]);
+    cluster.wait_for_newest_version();
+    let ports = cluster.ports();
+    wait_for("all addresses", || listed_ports(ports[0], "SENTINEL SENTINELS mymaster").len() == 2);
+    let (mut old, mut client) = (cluster.leader(), Client::connect(ports[0]));
+    wait_for("the master", || client.ask(ADDR) == address(ports[old]));
+    let mut subscriber = Client::connect(ports[0]);
+    subscriber.ask("SUBSCRIBE +switch-master");
+    let switches = [(); 3].map(|()| {
+        let new = cluster.leader_other_than(old);
+        wait_for("the new master", || client.ask(ADDR) == address(ports[new]));
+        format!("mymaster 127.0.0.1 {} 127.0.0.1 {}", ports[std::mem::replace(&mut old, new)], ports[new])
+    });
+    for switch in switches {
+        assert_eq!(subscriber.receive().items()[2].bytes(), Some(switch.as_bytes()));
+    }
+}
+
+#[test]
 fn passwords_tls_and_resp3_work_on_both_ports_and_the_listener_serves_no_data() {
     let (certificates, mut cluster) = (Certificates::new(), Cluster::prepare(&[Embedded], &[]));
     let (listener, port) = (with_listeners(&mut cluster)[0], cluster.ports()[0]);
@@ -115,4 +135,62 @@ fn a_member_can_present_itself_as_a_standalone_redis() {
         ("READONLY", "+OK"),
         ("SET k v", "+OK"),
     ]);
+}
+
+#[test]
+fn every_discovery_reply_agrees_on_the_roles() {
+    for shows_replicas in [true, false] {
+        let cluster = Cluster::start_with(
+            &[Embedded; 3],
+            &[("listen.followers_as_replicas", &shows_replicas.to_string())],
+        );
+        cluster.wait_for_newest_version();
+        let leader = cluster.nodes[cluster.leader()].port;
+        let replicas: BTreeSet<u16> =
+            cluster.ports().into_iter().filter(|port| shows_replicas && *port != leader).collect();
+        for port in cluster.ports() {
+            wait_for("all addresses", || listed_ports(port, "SENTINEL SENTINELS mymaster").len() == 2);
+            assert_eq!(listed_ports(port, "SENTINEL REPLICAS mymaster"), replicas);
+            let mut client = Client::connect(port);
+            client.check(&[("SET k v", "+OK")]);
+            let replies = ["ROLE", "INFO replication", "HELLO 2"].map(|line| client.ask(line)).concat();
+            let mut expected = vec![
+                r#"["master", :"#.to_owned(),
+                "role:master".into(),
+                r#""role", "master""#.into(),
+                format!("connected_slaves:{}", replicas.len()),
+            ];
+            expected.extend(replicas.iter().flat_map(|port| {
+                [format!(r#"["127.0.0.1", "{port}", "#), format!("port={port},state=online")]
+            }));
+            if replicas.contains(&port) {
+                expected = vec![
+                    format!(r#"["slave", "127.0.0.1", :{leader}, "connected""#),
+                    "role:slave".into(),
+                    format!("master_port:{leader}"),
+                    r#""role", "replica""#.into(),
+                ];
+            }
+            assert!(expected.iter().all(|part| replies.contains(part)), "{expected:?} in {replies}");
+        }
+    }
+}
+
+#[test]
+fn each_sentinel_client_reads_from_a_follower() {
+    let cluster = Cluster::start(&[Embedded; 3]);
+    let leader = cluster.nodes[cluster.leader()].port;
+    Client::connect(leader).check(&[("SET k v", "+OK")]);
+    wait_for("the replicas", || listed_ports(leader, "SENTINEL REPLICAS mymaster").len() == 2);
+    let expected: Vec<String> =
+        cluster.ports().iter().filter(|port| **port != leader).map(|port| format!("{port} v")).collect();
+    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    for (program, extension) in [("php", "php"), (&python, "py"), ("node", "cjs"), ("ruby", "rb")] {
+        let script = format!("{}/apps/sentinel/replica.{extension}", env!("CARGO_MANIFEST_DIR"));
+        let output = tests::process::run(program, &[&script, &leader.to_string()]).unwrap();
+        assert!(
+            !output.is_empty() && output.lines().all(|line| expected.contains(&line.to_owned())),
+            "{program}: {output}"
+        );
+    }
 }

@@ -1,5 +1,6 @@
 //! Tests against unmodified Redis 7, Redis 8 and Valkey 9 servers.
 
+mod bloom;
 mod commands;
 
 mod eviction;

@@ -74,29 +74,32 @@ fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
         client.stream.write_all(&announce(&format!("key{n:02}"), 2 * half.len())).unwrap();
         // An evicted client may get a write error.
         let _ = client.stream.write_all(&half);
-        let mut seen = 0;
+        // The client can be evicted at any moment, so all of its fields come from one listing.
+        let mut holds: Option<HashMap<_, _>> = None;
         wait_for("half of the value is shown, or the client is closed", || {
             let list = observer.ask("CLIENT LIST");
-            let is_there = list.contains(&format!("id={id} "));
-            seen = if is_there { number(&fields(&list, &id).into_iter().collect(), "qbuf") } else { 0 };
-            !is_there || seen == half.len()
+            holds = list.contains(&format!("id={id} ")).then(|| fields(&list, &id).into_iter().collect());
+            holds.as_ref().is_none_or(|holds| number(holds, "qbuf") == half.len())
         });
-        if seen > 0 {
-            let holds = shown(&mut observer, &id);
+        if let Some(holds) = holds {
             assert_eq!(number(&holds, "argv-mem"), "SET".len() + "key00".len());
-            assert!((seen..=3 * half.len()).contains(&number(&holds, "tot-mem")), "{holds:?}");
+            assert!((half.len()..=3 * half.len()).contains(&number(&holds, "tot-mem")), "{holds:?}");
             assert_eq!(number(&holds, "obl") + number(&holds, "omem"), 0, "{holds:?}");
         }
         clients.push((id, client));
     }
     let grown = (node.memory("VmHWM") as usize).saturating_sub(before);
-    assert!(node.info("mem_clients_normal").parse::<usize>().unwrap() <= BOUND + CLIENTS * 64 * 1024);
-    let list = observer.ask("CLIENT LIST");
+    let mut list = String::new();
+    wait_for("the last eviction is complete", || {
+        let is_within_limit = node.info("mem_clients_normal").parse::<usize>().unwrap() <= BOUND;
+        list = observer.ask("CLIENT LIST");
+        let closed = clients.iter().filter(|(id, _)| !list.contains(&format!("id={id} "))).count();
+        is_within_limit && node.info("evicted_clients").parse() == Ok(closed)
+    });
     let (mut stayed, gone): (Vec<_>, Vec<_>) =
         clients.into_iter().partition(|(id, _)| list.contains(&format!("id={id} ")));
     assert!(stayed.len() >= 2 && gone.len() >= 6, "{} stayed, {} are gone", stayed.len(), gone.len());
     assert!(gone.iter().all(|(_, client)| is_closed(client, Duration::from_secs(5))));
-    assert_eq!(node.info("evicted_clients").parse::<usize>().unwrap(), gone.len());
     assert!(node.log().contains("client memory exceeds limits.max_client_memory"), "{}", node.log());
     drop(gone);
     // A client that was not evicted completes its command normally.

@@ -161,3 +161,80 @@ fn the_timeline_records_a_leader_kill_and_survives_a_restart() {
     let both_runs = [started.clone(), elected.clone(), started, elected];
     wait_for("both runs", || has_events(&cluster, old, &both_runs));
 }
+
+fn run_as(address: &str, login: &str, body: Value) -> (u16, Value) {
+    let answer = call_as(address, login, ("POST", "/ui/commands"), &body.to_string());
+    (answer.status, answer.json()["replies"].take())
+}
+
+#[test]
+fn commands_run_with_the_permissions_of_their_user_and_are_audited_without_values() {
+    let directory = tempfile::tempdir().unwrap();
+    let audit = directory.path().join("audit.log");
+    let cluster = start(1, &[("audit.file", audit.to_str().unwrap())]);
+    cluster.wait_for_newest_version();
+    let (address, mut client) = (cluster.http(0), cluster.connect(0));
+    let body = r#"{"commands": ["SET k private-value"], "confirmed": true}"#;
+    for header in [("Host", "other.example"), ("Origin", "http://other.example")] {
+        assert_eq!(http::call(address, "POST", "/ui/commands", &[header], body).status, 403);
+    }
+    for line in ["ACL SETUSER shop on >pw +@all -select ~shop:*", "ACL SETUSER default resetpass >secret"] {
+        ask::<()>(&mut client, line).unwrap();
+    }
+    assert_eq!(http::call(address, "POST", "/ui/commands", &[], body).status, 401);
+    let write = json!(["SET shop:1 private-value"]);
+    for (login, body, status) in [
+        ("shop:wrong", json!({ "commands": write, "confirmed": true }), 401),
+        ("shop:pw", json!({ "commands": write }), 428),
+        ("shop:pw", json!({ "commands": write, "confirmed": true, "database": 1 }), 400),
+        ("default:secret", json!({ "commands": write, "confirmed": true, "database": 200 }), 400),
+    ] {
+        assert_eq!(run_as(address, login, body).0, status, "{login}");
+    }
+    for line in ["", "GET \"a", "GET a\0b", "AUTH secret", "BLPOP shop:1 0", "SUBSCRIBE c", "MULTI", "SYNC"] {
+        let body = json!({ "commands": [write[0], line], "confirmed": true });
+        assert_eq!(run_as(address, "shop:pw", body).0, 400, "{line}");
+    }
+    assert_eq!(ask::<u64>(&mut client, "DBSIZE").unwrap(), 0);
+
+    let commands = json!([write[0], "GET shop:1", "GET k", r#"EVAL "return redis.call('get', 'k')" 0"#]);
+    let (_, replies) = run_as(address, "shop:pw", json!({ "commands": commands, "confirmed": true }));
+    assert_eq!((&replies[0], &replies[1]), (&json!("OK"), &json!("private-value")));
+    for denied in [&replies[2], &replies[3]] {
+        assert!(denied["error"].as_str().unwrap().contains("No permissions to access a key"), "{denied}");
+    }
+    wait_for("the audit records", || {
+        let lines = fs::read_to_string(&audit).unwrap();
+        assert!(!lines.contains("private-value"), "{lines}");
+        [("change", "db0 SET shop:1 (redacted)"), ("console", "db0 GET shop:1"), ("denied", "GET k")]
+            .iter()
+            .all(|(event, what)| {
+                let prefix = format!(r#""event":"{event}","user":"shop""#);
+                lines.lines().any(|line| line.contains(&prefix) && line.contains(what))
+            })
+    });
+    ask::<()>(&mut client, "CONFIG SET listen.console_commands false").unwrap();
+    assert_eq!(run_as(address, "default:secret", json!({ "commands": ["PING"] })).0, 403);
+}
+
+#[test]
+fn a_follower_runs_commands_with_binary_arguments_and_bounded_replies() {
+    let cluster = start(3, &[("cluster.routing", "redirect")]);
+    cluster.wait_for_newest_version();
+    let address = cluster.http((cluster.leader() + 1) % 3);
+    let run = |database: u8, commands: Value| {
+        run_as(address, ":", json!({ "commands": commands, "database": database, "confirmed": true }))
+    };
+    let commands = json!([r#"INCRBY "\xff\x00\"" 9007199254740993"#, "KEYS *", "GET missing"]);
+    assert_eq!(run(3, commands), (200, json!([{ "integer": "9007199254740993" }, [r#"\xff\x00""#], null])));
+    assert_eq!(run(0, json!(["KEYS *"])), (200, json!([[]])));
+
+    let longest = (4 << 20) - "$4194292\r\n\r\n".len();
+    redis::cmd("SET")
+        .arg(("k", "v".repeat(longest + 1)))
+        .exec(&mut cluster.connect(cluster.leader()))
+        .unwrap();
+    for (length, status) in [(longest - 1, 200), (longest, 200), (longest + 1, 422)] {
+        assert_eq!(run(0, json!([format!("GETRANGE k 0 {}", length - 1)])).0, status, "{length}");
+    }
+}

@@ -234,3 +234,74 @@ fn a_wrong_command_line_exits_with_64() {
         fails(1, args, 64, "");
     }
 }
+
+#[test]
+fn every_surface_shows_the_same_conditions() {
+    let source = tests::stock::Stock::start(tests::stock::Flavor::Redis7, &[]);
+    tests::engine::on_each(|engine| {
+        let directory = tempfile::tempdir().unwrap();
+        let destination = directory.path().join("backups");
+        let settings = [("backup.destination", destination.to_str().unwrap()), ("backup.interval", "2s")];
+        let mut cluster = Cluster::prepare(&[engine; 3], &settings).with_http();
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
+        let follower = (cluster.leader() + 1) % 3;
+        let (port, get) =
+            (cluster.nodes[follower].port, |path| tests::http::get(cluster.http(follower), path).body);
+        let assert_shown = |name: &str| {
+            wait_for(name, || {
+                get("/metrics")
+                    .lines()
+                    .any(|line| line.contains(&format!("name=\"{name}\"")) && line.ends_with(" 1"))
+            });
+            fails(port, &["health"], 2, name);
+            for surface in [shows(port, &["status"]), get("/readyz?verbose"), get("/ui/state")] {
+                assert!(surface.contains(name), "{name}: {surface}");
+            }
+        };
+        assert_shown("backup-failing");
+        std::fs::create_dir(&destination).unwrap();
+        let mut client = tests::raw::Client::connect(port);
+        client.check(&[("SET key value", "+OK"), ("CONFIG SET maxmemory 1", "+OK")]);
+        assert_shown("out-of-memory");
+        assert_eq!(get("/readyz"), "ok\n", "deletions must still reach the node");
+        client.check(&[
+            ("CONFIG SET maxmemory 0", "+OK"),
+            (&format!("REPLICAOF 127.0.0.1 {}", source.port), "+OK"),
+        ]);
+        assert_shown("read-only");
+        client.check(&[("REPLICAOF NO ONE", "+OK")]);
+        wait_for("a healthy cluster", || ctl(port, &["health"]).status.success());
+    });
+}
+
+#[test]
+fn the_presets_give_no_more_than_their_purpose_needs() {
+    let cluster = Cluster::start(&[tests::engine::Engine::Embedded]);
+    cluster.wait_for_newest_version();
+    let port = cluster.nodes[0].port;
+    for (user, allowed, denied) in [
+        ("app", "FUNCTION LOAD code; PUBLISH news 1", "FLUSHALL"),
+        (
+            "shop --keys shop:*",
+            "FCALL f 1 shop:1; SCRIPT LOAD code",
+            "FUNCTION FLUSH; FUNCTION LOAD REPLACE code; FUNCTION DELETE l; FUNCTION RESTORE dump; SCRIPT FLUSH",
+        ),
+        (
+            "reader --read-only",
+            "GET k; SUBSCRIBE +switch-master -sdown; PSUBSCRIBE [-+]sdown",
+            "SUBSCRIBE news; PSUBSCRIBE *; PUBLISH +switch-master x",
+        ),
+        (
+            "viewer --viewer",
+            "INFO; RAFT.STATUS CONDITIONS",
+            "GET k; KEYS *; SCAN 0; SLOWLOG GET; SUBSCRIBE news",
+        ),
+    ] {
+        let args: Vec<&str> = user.split(' ').collect();
+        shows(port, &[&["user", "add"], &args[..]].concat());
+        let permits =
+            |line| tests::raw::Client::connect(port).ask(&format!("ACL DRYRUN {} {line}", args[0])) == "+OK";
+        assert!(allowed.split("; ").all(permits) && !denied.split("; ").any(permits), "{user}");
+    }
+}

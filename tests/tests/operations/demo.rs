@@ -1,4 +1,4 @@
-//! `raft-proxy demo` on Kiwis.
+//! `raft-proxy demo` on Kiwis and on a plug-in storage.
 
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use tests::ask::ask;
 use tests::cluster::{WAIT_TIMEOUT, beside_tests, binary};
 use tests::engine::{self, Engine};
 use tests::process::Parent;
@@ -88,4 +89,19 @@ fn a_demo_reports_missing_options_and_kiwi_startup_failures() {
         code == Some(1) && said.contains("exited with code") && said.contains("--config"),
         "{code:?} {said}"
     );
+}
+
+#[test]
+fn a_demo_runs_on_a_registered_storage() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let mut command = Command::new(beside_tests("raft-proxy-redb"));
+    command.args(["demo", "--backend", "redb", "--port", &port.to_string(), "--dir"]).arg(dir.path());
+    let mut demo = Parent(command.stdout(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap());
+    let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("Ctrl-C")));
+    assert_eq!(ask(&mut connect(port), "INCR n"), Ok(1));
+    assert_eq!(ask(&mut connect(port + 2), "GET n"), Ok(1));
+    assert_eq!(ask::<Vec<String>>(&mut connect(port), "CONFIG GET storage.kind").unwrap()[1], "redb");
+    kill(Pid::from_raw(demo.0.id() as i32), Signal::SIGINT).unwrap();
+    assert!(demo.0.wait().unwrap().success());
 }

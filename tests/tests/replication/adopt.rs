@@ -346,6 +346,23 @@ fn a_crash_during_adoption_leaves_the_kiwi_intact() {
 }
 
 #[test]
+fn lists_are_readable_as_soon_as_the_adoption_ends() {
+    let mut content = Content::default();
+    content.lists.extend(numbered("list", 100).map(|key| (key, numbered("e", 500).collect())));
+    let mut cluster = Cluster::prepare(&[Engine::StandIn], &engine::ALL_ON_KIWI);
+    cluster.kiwi_mut(0).launch();
+    content.put(&mut cluster.kiwi(0).connect());
+    cluster.launch_all();
+    let nodes = Nodes { cluster };
+    nodes.adopt().join().unwrap().unwrap();
+    assert_eq!(nodes.cluster.backend(0, "state"), "up");
+    for key in content.lists.keys() {
+        let first = redis::cmd("LINDEX").arg(key).arg(0).query(&mut nodes.cluster.connect(0));
+        assert_eq!(first, Ok("e000000".to_owned()));
+    }
+}
+
+#[test]
 fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
     const MEMBERS: usize = 25_000;
     let mut content = Content::default();

@@ -106,6 +106,51 @@ fn crash(cluster: &mut Cluster, index: usize, step: &str, lossy: bool, victim: V
     cluster.leader();
 }
 
+/// Waits until a node's Kiwi has this content under the key `list`.
+fn wait_for_list(cluster: &Cluster, index: usize, expected: &[&str]) {
+    tests::ask::wait_for("the list on Kiwi", || {
+        ask::<Vec<String>>(&mut cluster.kiwi(index).connect(), "LRANGE list 0 -1")
+            .is_ok_and(|list| list == expected)
+    });
+}
+
+#[test]
+fn a_list_recovers_from_an_interrupted_replacement_and_from_a_trim_on_kiwi() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = Cluster::start(&[engine; 3]);
+        cluster.wait_for_newest_version();
+        let (mut client, follower) = (cluster.connect(cluster.leader()), (cluster.leader() + 1) % 3);
+        ask::<()>(&mut client, "RPUSH list a b c").unwrap();
+        cluster.settle();
+        cluster.stop(follower);
+        // No element stays, so the flush replaces the list.
+        redis::pipe().atomic().lpush("list", "new").ltrim("list", 0, 0).exec(&mut client).unwrap();
+        cluster.nodes[follower].stop_at = Some("flush-sent".to_owned());
+        cluster.kiwi_mut(follower).kill();
+        cluster.launch(follower);
+        let committed = cluster.status(cluster.leader_other_than(follower)).unwrap().applied;
+        tests::ask::wait_for("the entry", || {
+            cluster.status(follower).is_some_and(|status| status.applied >= committed)
+        });
+        cluster.kiwi_mut(follower).launch();
+        assert!(stops(&cluster, follower, "flush-sent"));
+        wait_for_list(&cluster, follower, &["new"]);
+        cluster.kill(follower);
+        // These take the positions of the first three.
+        ask::<()>(&mut client, "RPUSH list x y z").unwrap();
+        cluster.nodes[follower].stop_at = None;
+        cluster.launch(follower);
+        wait_for_list(&cluster, follower, &["new", "x", "y", "z"]);
+        assert!(!cluster.log(follower).contains("has lost data"), "{}", cluster.log(follower));
+
+        cluster.settle();
+        ask::<()>(&mut cluster.kiwi(follower).connect(), "LTRIM list 0 0").unwrap();
+        ask::<()>(&mut client, "LSET list 3 last").unwrap();
+        wait_for_list(&cluster, follower, &["new", "x", "y", "last"]);
+        cluster.assert_equal_digests();
+    });
+}
+
 /// Failpoints in the Raft log writer. In these tests, a log file is full at 256 KiB.
 const STEPS_OF_THE_JOURNAL: [&str; 5] =
     ["log-journaled:50", "log-turned", "log-turned:2", "log-kept:2", "log-kept:3"];

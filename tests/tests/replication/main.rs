@@ -21,6 +21,7 @@ mod membership;
 mod migration;
 mod overload;
 mod partial_faults;
+mod pipelining;
 mod plugin;
 mod power;
 mod running_digest;

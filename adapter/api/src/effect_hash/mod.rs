@@ -14,7 +14,7 @@ pub use self::keyspace::Hashed;
 use crate::keyspace::Meta;
 
 /// Identifies how effects are hashed. Raise the last number when a command starts to call other primitives.
-pub const SCHEME: &str = concat!(env!("CARGO_PKG_VERSION"), "/2");
+pub const SCHEME: &str = concat!(env!("CARGO_PKG_VERSION"), "/3");
 
 /// The effects of one batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

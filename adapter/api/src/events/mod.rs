@@ -4,6 +4,7 @@
 //! entries are delivered after its effects become visible and before its replies are sent. A run that is rolled back
 //! emits nothing.
 
+mod created;
 mod listeners;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::created::CreatedKeys;
 pub use self::listeners::Listeners;
 use crate::activity::ActivityCounts;
 use crate::effect_hash::{BatchHash, CommandHash};
@@ -168,6 +170,8 @@ pub struct EventBuffer {
     marked_hash: CommandHash,
     /// The hashes of the finished batches, if effects are hashed.
     pub hashes: Option<Vec<BatchHash>>,
+    /// The client keys that were created, while a batch runs. Unlike the events, they are collected on every node.
+    pub created: Option<CreatedKeys>,
 }
 
 /// A report that is deferred until the run is committed.
@@ -209,6 +213,12 @@ impl EventBuffer {
         if database < MAX_DATABASES {
             self.sum.changes += 1;
             self.sum.expired += u64::from(before == Before::Due);
+            if is_there
+                && before != Before::Value
+                && let Some(created) = &mut self.created
+            {
+                created.push(database, key);
+            }
         }
         if let Some(effects) = &mut self.effects
             && matches!(before, Before::Due | Before::DueFields)
@@ -378,6 +388,7 @@ impl EventBuffer {
         self.marked = self.events.len();
         self.marked_sum = self.sum;
         self.marked_hash = self.hash;
+        self.created.iter_mut().for_each(CreatedKeys::mark);
         self.effects.iter_mut().for_each(|effects| effects.mark());
     }
 
@@ -386,6 +397,7 @@ impl EventBuffer {
         self.events.truncate(self.marked);
         self.sum = self.marked_sum;
         self.hash = self.marked_hash;
+        self.created.iter_mut().for_each(CreatedKeys::undo);
         self.effects.iter_mut().for_each(|effects| effects.undo());
         if let Some(reader) = &mut self.reader {
             reader.told.clear();
@@ -402,6 +414,9 @@ impl EventBuffer {
         self.sum.freed_later += other.sum.freed_later;
         self.done = other.done;
         self.hash.append(other.hash);
+        if let (Some(created), Some(more)) = (&mut self.created, other.created) {
+            more.iter().for_each(|(database, key)| created.push(database, key));
+        }
         if let (Some(effects), Some(more)) = (&mut self.effects, other.effects) {
             effects.append(*more);
         }
@@ -413,7 +428,7 @@ impl EventBuffer {
 
     /// A buffer that records all events.
     pub fn all() -> Self {
-        Self { changes: true, notifications: true, ..Self::default() }
+        Self { changes: true, notifications: true, created: Some(CreatedKeys::default()), ..Self::default() }
     }
 
     /// Takes the events that are buffered so far.

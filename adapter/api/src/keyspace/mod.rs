@@ -66,9 +66,23 @@ pub enum Kind {
     Json,
     /// A vector set. Its length is the number of elements.
     VectorSet,
+    /// A Bloom filter in the layout of Redis. Its length is the number of its records.
+    RedisBloom,
+    /// The same in the layout of Valkey.
+    ValkeyBloom,
 }
 
 impl Kind {
+    /// All types, in the order of their codes.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (1..).map_while(Self::from_code)
+    }
+
+    /// Whether it is a Bloom filter in either layout.
+    pub const fn is_bloom_filter(self) -> bool {
+        matches!(self, Self::RedisBloom | Self::ValkeyBloom)
+    }
+
     /// The name that `TYPE` returns.
     pub const fn name(self) -> &'static str {
         match self {
@@ -80,12 +94,14 @@ impl Kind {
             Self::Stream => "stream",
             Self::Json => "ReJSON-RL",
             Self::VectorSet => "vectorset",
+            Self::RedisBloom => "MBbloom--",
+            Self::ValkeyBloom => "bloomfltr",
         }
     }
 
     /// Whether its content is a sorted map of records, which the stream primitives read and write.
     pub const fn has_records(self) -> bool {
-        matches!(self, Self::Stream | Self::Json | Self::VectorSet)
+        matches!(self, Self::Stream | Self::Json | Self::VectorSet | Self::RedisBloom | Self::ValkeyBloom)
     }
 
     /// The stable code used in stored records and snapshots. Always below 128.
@@ -99,6 +115,8 @@ impl Kind {
             Self::Stream => 6,
             Self::Json => 7,
             Self::VectorSet => 8,
+            Self::RedisBloom => 9,
+            Self::ValkeyBloom => 10,
         }
     }
 
@@ -113,6 +131,8 @@ impl Kind {
             6 => Some(Self::Stream),
             7 => Some(Self::Json),
             8 => Some(Self::VectorSet),
+            9 => Some(Self::RedisBloom),
+            10 => Some(Self::ValkeyBloom),
             _ => None,
         }
     }

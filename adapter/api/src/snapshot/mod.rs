@@ -11,7 +11,7 @@
 //!            others: (1 u8 | item)*, then 0 u8; hash: also 2 u8 | field, value, deadline u64
 //!            a hash or a set with an order of its own begins with 3 u8 | order u8   (from version 3 on)
 //! item    := list: element   set: member   sorted set: member, score u64 (IEEE 754 bits)   hash: field, value
-//!            stream, JSON, vector set: name, record   (each byte string is prefixed with its length u32)
+//!            any other type: name, record   (each byte string is prefixed with its length u32)
 //! ```
 //!
 //! All numbers are little-endian, and CRCs are CRC-32C (Castagnoli). A block holds at most 1 MiB before compression.
@@ -155,7 +155,7 @@ pub trait ContentSink {
     fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError>;
     /// A field of a hash that has a deadline, Unix milliseconds.
     fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError>;
-    /// A record of a stream, a JSON document or a vector set. They come in the order of their names.
+    /// A record of a type that has records, such as a stream. They come in the order of their names.
     fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError>;
     /// Ends a key.
     fn end_key(&mut self) -> Result<(), StorageError>;

@@ -184,7 +184,7 @@ impl<R: Read> SnapshotReader<R> {
                 self.digest.field(&self.first, &self.second)?;
                 Ok(Item::Field(&self.first, &self.second))
             }
-            Kind::Stream | Kind::Json | Kind::VectorSet => {
+            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
                 take_bytes(&mut self.blocks, MAX_ITEM, &mut self.second)?;
                 self.digest.record(&self.first, &self.second)?;
                 Ok(Item::Record(&self.first, &self.second))

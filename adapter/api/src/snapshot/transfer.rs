@@ -117,7 +117,7 @@ fn walk_collection(
         Kind::List => {
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| note(sink.element(element)))
         }
-        Kind::Stream | Kind::Json | Kind::VectorSet => {
+        Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
             let mut entries = 0;
             let mut visit = |name: &[u8], record: &[u8]| {
                 entries += u64::from(is_stream_entry(name));

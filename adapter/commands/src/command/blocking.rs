@@ -444,4 +444,11 @@ mod tests {
             assert_eq!(read, expected.map_err(Reply::error), "{text}");
         }
     }
+
+    #[test]
+    fn the_longest_timeout_is_accepted() {
+        let longest = (i64::MAX / 2) as f64 / 1000.0;
+        let is_valid = |seconds: f64| timeout(seconds.to_string().as_bytes()).is_ok();
+        assert_eq!([longest.next_down(), longest, longest.next_up()].map(is_valid), [true, true, false]);
+    }
 }

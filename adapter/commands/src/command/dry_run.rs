@@ -6,6 +6,9 @@ use adapter_api::{Batch, KeyspaceMut, StorageError};
 
 use super::run_batch;
 
+/// A dry run gets this fraction of a script's instructions, so that it adds little to the time of an endless script.
+const BUDGET_DIVISOR: u64 = 10;
+
 thread_local! {
     static IS_ACTIVE: Cell<bool> = const { Cell::new(false) };
 }
@@ -25,4 +28,9 @@ pub fn dry_run(
 /// Whether this thread is in a dry run.
 pub(super) fn is_active() -> bool {
     IS_ACTIVE.get()
+}
+
+/// The instructions that a script with this limit may run on this thread.
+pub(super) fn budget(instructions: u64) -> u64 {
+    if is_active() { instructions / BUDGET_DIVISOR } else { instructions }
 }

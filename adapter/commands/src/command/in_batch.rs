@@ -12,7 +12,9 @@ use adapter_api::keyspace::{KeyspaceMut, Order};
 
 use super::effects::recorded;
 use super::random::SeededRng;
-use super::{Handler, ReadBudget, Spec, attribution, nested_call, resolve, run_resolved, scripting};
+use super::{
+    Handler, ReadBudget, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting,
+};
 
 /// The read budgets of a batch.
 #[derive(Default)]
@@ -65,6 +67,7 @@ fn run_commands(
     let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), ReadBudgets::default());
     keyspace.set_order(Order::at_version(batch.version()));
     keyspace.set_cluster_version(batch.version());
+    missing_keys::begin_batch(keyspace, batch.version());
     let mut number = 0;
     let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
     while commands.next_into(&mut args)? {
@@ -89,6 +92,11 @@ fn run_commands(
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
     }
+    if let Err(Stop::Storage(error)) = missing_keys::end_batch(keyspace) {
+        return Err(error);
+    }
+    // These effects belong to no command, and must not count for the next batch.
+    std::mem::take(&mut keyspace.gathered().hash);
     if let Some(hashes) = &mut keyspace.gathered().hashes {
         hashes.extend(hash);
     }

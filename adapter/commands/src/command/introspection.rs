@@ -161,7 +161,7 @@ pub static COMMANDS: &[Spec] = &[
         "O(1)",
         "Makes the cluster follow one server, or all primaries of a Redis Cluster.",
     )
-    .syntax("[AUTH(username password)] [TLS] SOURCES source(host port)..."),
+    .syntax("[AUTH(username password)] [TLS] [MATCH pattern] [EXCLUDE excluded] [MAPDB(from:integer to:integer)] [SKIPUNSUPPORTED] SOURCES source(host port)..."),
     server("raft.timeout_now", 1, MANAGE, "7.2.0", "O(1)", "Makes this node the leader."),
 ];
 

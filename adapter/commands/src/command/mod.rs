@@ -9,6 +9,7 @@ pub mod arg;
 pub mod attribution;
 pub mod bitmap;
 pub mod blocking;
+pub mod bloom;
 pub mod cluster;
 mod dry_run;
 pub mod effects;
@@ -26,7 +27,9 @@ pub mod json;
 pub mod key_spec;
 pub mod list;
 pub mod long;
+pub mod missing_keys;
 mod mpop;
+mod murmur;
 pub mod number;
 pub mod once;
 mod pubsub;
@@ -37,6 +40,7 @@ pub mod revision;
 mod reworded;
 pub mod scan;
 pub mod scripting;
+pub mod selection;
 mod sentinel;
 pub mod server;
 pub mod set;
@@ -95,10 +99,12 @@ pub static GROUPS: &[&[Spec]] = &[
     stream::COMMANDS,
     json::COMMANDS,
     vector::COMMANDS,
+    bloom::COMMANDS,
     blocking::COMMANDS,
     adoption::COMMANDS,
     follow::COMMANDS,
     revision::COMMANDS,
+    missing_keys::COMMANDS,
     once::COMMANDS,
     pubsub::COMMANDS,
     scripting::COMMANDS,

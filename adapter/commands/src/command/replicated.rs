@@ -1,6 +1,7 @@
 //! Adapts the commands in a replication stream or an AOF of Redis or Valkey, where executing them as a client's commands
 //! would fail or give another result.
 
+use adapter_api::effects::MODULE_GUARD;
 use bytes::Bytes;
 
 use super::arg::{is, parse_i64};
@@ -18,6 +19,10 @@ pub fn translate(mut args: Vec<Bytes>) -> Option<Vec<Bytes>> {
             }
         }
         [name, _, deadline, ..] if is(name, "hpexpireat") => clamp(deadline),
+        // Redis also replicates an addition that a full filter has refused. `BF.MADD` then does not fail as a whole.
+        [name, _, _] if is(name, "bf.add") => *name = Bytes::from_static(b"BF.MADD"),
+        // The source is another raft-proxy.
+        [name, script, _, _, ..] if is(name, "eval") && *script == MODULE_GUARD => drop(args.drain(..3)),
         [name, ..] if is(name, "hsetex") => keep_last_expiry(&mut args),
         _ => {}
     }

@@ -21,7 +21,9 @@ use adapter_api::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
 use bytes::Bytes;
 
 use super::reworded::{INVALID_REVISION, NOT_A_DATA_COMMAND};
-use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, resolve, run_in_entry, text};
+use super::{
+    Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, missing_keys, resolve, run_in_entry, text,
+};
 use crate::command::number::format_u64;
 use crate::command::random::SeededRng;
 use crate::command::scripting::SCRIPT;
@@ -71,6 +73,9 @@ pub(super) static COMMANDS: &[Spec] = &[
 ];
 
 fn of(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<u64> {
+    if missing_keys::is_registration(keyspace.selected(), key) {
+        return missing_keys::token(keyspace, key);
+    }
     Ok(keyspace.meta(key)?.map_or(0, |meta| meta.revision.max(OLDEST)))
 }
 
@@ -181,6 +186,7 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
         return Err(NO_REVISIONS);
     }
     let (conditions, mut rest) = conditions_of_exec(call.args).ok_or(MALFORMED)?;
+    missing_keys::remove_created(keyspace)?;
     if !hold(keyspace, &conditions)? {
         return Ok(Reply::NullArray);
     }

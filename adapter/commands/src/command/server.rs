@@ -181,12 +181,12 @@ pub static COMMANDS: &[Spec] = &[
         "O(1)",
         "Transfers leadership to the given node, or to the most up-to-date follower.",
     ).syntax("[node-id:integer]"),
-    Spec::front("raft.status", 1, Group::Cluster, TABLE).with(
+    Spec::front("raft.status", -1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
         "O(N) where N is the number of nodes",
         "Returns the status of all members as JSON.",
-    ),
+    ).syntax("[CONDITIONS]"),
     Spec::front("raft.help", 1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",

@@ -176,7 +176,7 @@ impl Keys {
 }
 
 /// Redis's ACL categories in its order, followed by those of the commands that Redis lacks.
-pub const CATEGORIES: [&str; 23] = [
+pub const CATEGORIES: [&str; 24] = [
     "@keyspace",
     "@read",
     "@write",
@@ -199,6 +199,7 @@ pub const CATEGORIES: [&str; 23] = [
     "@transaction",
     "@scripting",
     "@json",
+    "@bloom",
     "@raft",
 ];
 
@@ -226,6 +227,8 @@ pub enum Group {
     Transactions,
     /// Vector sets.
     VectorSet,
+    /// Bloom filters.
+    Bloom,
 }
 
 impl Group {
@@ -240,6 +243,7 @@ impl Group {
             Self::Hash => "hash",
             Self::HyperLogLog => "hyperloglog",
             Self::Json => "json",
+            Self::Bloom => "bf",
             Self::VectorSet => "vector-set",
             Self::List => "list",
             Self::PubSub => "pubsub",
@@ -263,6 +267,7 @@ impl Group {
             Self::Hash => "@hash",
             Self::HyperLogLog => "@hyperloglog",
             Self::Json => "@json",
+            Self::Bloom => "@bloom",
             Self::List => "@list",
             Self::Scripting => "@scripting",
             Self::Set => "@set",

@@ -103,6 +103,9 @@ impl<'a> Pass<'a> {
     }
 
     fn library(&mut self, reader: &mut SnapshotReader<impl Read>) -> Result<(), Error> {
+        if self.plan.target == super::Target::Redis62 {
+            return Err(Error::Functions);
+        }
         let (mut source, mut encoded) = (Vec::new(), vec![LIBRARY]);
         while let Item::Chunk(chunk) = reader.next_item()? {
             source.extend_from_slice(chunk);
@@ -120,8 +123,13 @@ impl<'a> Pass<'a> {
         place: (u8, &[u8]),
         head: &KeyHead,
     ) -> Result<(), Error> {
-        if head.kind == Kind::VectorSet && !self.plan.target.has_vector_sets() {
-            return Err(Error::VectorSet {
+        if !self.plan.target.supports(head.kind) {
+            return Err(Error::UnsupportedType {
+                kind: match head.kind {
+                    Kind::RedisBloom => "a Bloom filter of Redis",
+                    Kind::ValkeyBloom => "a Bloom filter of Valkey",
+                    _ => "a vector set",
+                },
                 key: crate::rdb::shown(place.1),
                 database: place.0,
                 target: self.plan.target.name(),
@@ -132,11 +140,15 @@ impl<'a> Pass<'a> {
         if head.kind == Kind::Stream && self.plan.deferred.contains(&owned()) {
             value.omit_entries();
         }
-        let (mut is_large, mut planned) = (false, None);
+        let (mut is_large, mut planned, mut has_ended) = (false, None, false);
         loop {
-            match reader.next_item()? {
-                Item::EndKey => break,
-                item => value.add(item)?,
+            if !value.encode_more() {
+                if has_ended {
+                    break;
+                }
+                let item = reader.next_item()?;
+                has_ended = matches!(item, Item::EndKey);
+                value.add(item)?;
             }
             if !value.is_full() {
                 continue;
@@ -183,6 +195,7 @@ impl<'a> Pass<'a> {
         value.put_start(&mut encoded, key, shape);
         let summary = &mut self.found.summary;
         summary.keys += 1;
+        summary.bloom_filters += u64::from(head.kind.is_bloom_filter());
         summary.json_documents += u64::from(head.kind == Kind::Json);
         summary.databases = summary.databases.max(u16::from(database) + 1);
         self.out.put(&encoded)

@@ -7,17 +7,19 @@
 
 mod commands;
 mod file;
+pub mod redis_6;
 mod value;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 
 use adapter_api::error::{Stop, StorageError};
+use adapter_api::keyspace::Kind;
 use adapter_api::snapshot::Header;
 use file::Pass;
 use value::Shape;
 
-/// The server that a file is for. It matters only for field deadlines, vector sets, and stream fields of three exact lengths.
+/// The server that a file is for. It matters only for field deadlines, module types, and stream fields of three exact lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Redis 7.0 or 7.2, or Valkey 7 or 8. The file has no field deadlines.
@@ -28,30 +30,42 @@ pub enum Target {
     Redis8,
     /// Valkey 9.
     Valkey9,
+    /// Redis 6.2. It has no functions or field deadlines, and refuses the files for all other targets.
+    Redis62,
+    /// Another raft-proxy. It gets the encodings of Redis 8, and stores every type.
+    RaftProxy,
 }
 
 impl Target {
-    /// All targets.
+    /// The targets that load a [portable](Plan::is_portable) file.
     pub const ALL: [Self; 4] = [Self::Redis70, Self::Redis74, Self::Redis8, Self::Valkey9];
 
     /// The user-facing name.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Redis62 => "redis-6.2",
             Self::Redis70 => "redis-7.0",
             Self::Redis74 => "redis-7.4",
             Self::Redis8 => "redis-8",
             Self::Valkey9 => "valkey-9",
+            Self::RaftProxy => "raft-proxy",
         }
     }
 
     /// Whether the server supports hash field expiry.
     pub fn has_field_deadlines(self) -> bool {
-        self != Self::Redis70
+        !matches!(self, Self::Redis62 | Self::Redis70)
     }
 
-    /// Whether the server supports vector sets.
-    pub fn has_vector_sets(self) -> bool {
-        self == Self::Redis8
+    /// Whether the server has a type, or a module for it.
+    pub fn supports(self, kind: Kind) -> bool {
+        match kind {
+            _ if self == Self::RaftProxy => true,
+            Kind::VectorSet => self == Self::Redis8,
+            Kind::RedisBloom => self != Self::Valkey9,
+            Kind::ValkeyBloom => matches!(self, Self::Redis70 | Self::Valkey9),
+            _ => true,
+        }
     }
 }
 
@@ -99,9 +113,11 @@ pub enum Error {
     /// The data is incomplete.
     #[error("the cluster is still loading the data of a Kiwi or of another server")]
     Loading,
-    /// The target has no vector sets.
-    #[error("key {key} of database {database} is a vector set, which {target} cannot store")]
-    VectorSet {
+    /// The target lacks the type of a key.
+    #[error("key {key} of database {database} is {kind}, which {target} cannot store")]
+    UnsupportedType {
+        /// The type, in words.
+        kind: &'static str,
         /// The first such key, quoted.
         key: String,
         /// Its database.
@@ -109,6 +125,9 @@ pub enum Error {
         /// The name of the target.
         target: &'static str,
     },
+    /// The target has no functions.
+    #[error("redis-6.2 cannot store function libraries")]
+    Functions,
     /// The two passes disagree.
     #[error("the snapshot changed while it was read")]
     Changed,
@@ -142,6 +161,8 @@ pub struct Summary {
     pub json_documents: u64,
     /// The vector sets, which need Redis 8.
     pub vector_sets: u64,
+    /// The Bloom filters, which need a module.
+    pub bloom_filters: u64,
     /// The streams with values that old and new servers pack differently.
     pub version_specific_streams: u64,
     /// The streams whose state of idempotent producers is left out.
@@ -204,8 +225,12 @@ impl Plan {
         &self.summary
     }
 
-    /// Whether every [`Target`] loads the file.
+    /// Whether each of [`Target::ALL`] loads the file.
     pub fn is_portable(&self) -> bool {
+        self.fits_oldest_version() && self.summary.bloom_filters == 0
+    }
+
+    fn fits_oldest_version(&self) -> bool {
         let has_field_deadlines = self.summary.field_ttls > 0 && self.target.has_field_deadlines();
         !has_field_deadlines && self.summary.version_specific_streams == 0 && self.summary.vector_sets == 0
     }
@@ -222,12 +247,13 @@ impl Plan {
     /// The oldest version that can hold the content, so that as many servers as possible load it and others refuse it.
     fn magic(&self) -> &'static [u8; 9] {
         match self.target {
-            _ if self.is_portable() => b"REDIS0010",
+            Target::Redis62 => b"REDIS0009",
+            _ if self.fits_oldest_version() => b"REDIS0010",
             Target::Redis8 if self.back_lengths == BackLengths::Short && !self.specific.is_empty() => {
                 b"REDIS0014"
             }
             Target::Redis70 => b"REDIS0010",
-            Target::Redis74 | Target::Redis8 => b"REDIS0012",
+            Target::Redis74 | Target::Redis8 | Target::RaftProxy => b"REDIS0012",
             Target::Valkey9 => b"VALKEY080",
         }
     }

@@ -10,8 +10,8 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::Kind;
 use adapter_api::snapshot::Item;
 use adapter_commands::command::generic::rdb::stream_encoder::StreamEncoder;
-use adapter_commands::command::generic::rdb::vector_set;
 use adapter_commands::command::generic::rdb::writer::{put_length, put_score, put_string, put_time};
+use adapter_commands::command::generic::rdb::{bloom, vector_set};
 use adapter_commands::command::generic::rdb::{json, types};
 use adapter_commands::command::vector::records::Record;
 
@@ -49,6 +49,7 @@ pub(super) struct Value {
     discarded: (u64, u64),
     stream: Option<Box<StreamEncoder>>,
     vectors: Option<vector_set::Encoder>,
+    filter: Option<bloom::Encoder>,
 }
 
 impl Value {
@@ -65,6 +66,7 @@ impl Value {
             field_deadlines: 0,
             discarded: (0, 0),
             vectors: None,
+            filter: None,
             stream: (kind == Kind::Stream).then(|| {
                 Box::new(StreamEncoder::new(plan.back_lengths == super::BackLengths::Short, clock_offset))
             }),
@@ -96,14 +98,29 @@ impl Value {
                     _ => {}
                 }
             }
+            Item::Record(name, stored) if self.kind.is_bloom_filter() => {
+                match bloom::Part::decode(name, stored)? {
+                    bloom::Part::Head(chain) => self.filter = Some(bloom::Encoder::new(chain)),
+                    bloom::Part::Bits(offset, bytes) => {
+                        self.filter.iter_mut().try_for_each(|filter| filter.add(offset, bytes))?
+                    }
+                }
+            }
+            Item::EndKey => self.filter.iter_mut().try_for_each(bloom::Encoder::end)?,
             Item::Record(name, stored) => {
                 if let Some(stream) = &mut self.stream {
+                    stream.is_for_redis_6 = self.target == Target::Redis62;
                     stream.add(&mut self.body, name, stored)?;
                 }
             }
-            Item::Order(_) | Item::Database(_) | Item::Key { .. } | Item::EndKey | Item::End(_) => {}
+            Item::Order(_) | Item::Database(_) | Item::Key { .. } | Item::End(_) => {}
         }
         Ok(())
+    }
+
+    /// Continues with an item whose encoding may be large. Returns false once the next item can be added.
+    pub(super) fn encode_more(&mut self) -> bool {
+        self.filter.as_mut().is_some_and(|filter| filter.write(&mut self.body))
     }
 
     fn add_element(&mut self, element: &[u8]) {
@@ -159,8 +176,9 @@ impl Value {
             Kind::Hash if shape.earliest.is_none() => types::HASH,
             Kind::Hash if self.target == Target::Valkey9 => VALKEY_HASH_TIMED,
             Kind::Hash => types::HASH_TIMED,
+            Kind::Stream if self.target == Target::Redis62 => types::STREAM,
             Kind::Stream => types::STREAM_2,
-            Kind::Json | Kind::VectorSet => types::MODULE,
+            Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => types::MODULE,
         };
         out.push(kind);
         put_string(out, key);
@@ -170,7 +188,7 @@ impl Value {
         if self.kind == Kind::Json {
             json::put_start(out);
         }
-        if self.kind != Kind::VectorSet {
+        if self.kind != Kind::VectorSet && !self.kind.is_bloom_filter() {
             put_length(out, shape.count);
         }
     }

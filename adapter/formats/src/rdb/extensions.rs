@@ -7,7 +7,7 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_commands::command::arg::parse_i64;
 use adapter_commands::command::generic::rdb::module::{self, ModuleType};
 use adapter_commands::command::generic::rdb::reader::Source;
-use adapter_commands::command::generic::rdb::{BAD_FORMAT, json, types, vector_set};
+use adapter_commands::command::generic::rdb::{BAD_FORMAT, bloom, json, types, vector_set};
 use adapter_commands::command::hash::MAX_FIELD_DEADLINE;
 use adapter_commands::command::number::format_u64;
 use bytes::Bytes;
@@ -59,8 +59,20 @@ impl<R: Read> Commands<R> {
             types::MODULE_EARLY => Err(self.unsupported_key(&reason())),
             _ if module.is_vector_set() => self.start_vector_set(),
             _ if module.is_json() => self.read_document(&module),
-            _ => self.skip(reason(), module::skip_fields),
+            _ => match bloom::Decoder::open(&module, &mut self.input)? {
+                Some(decoder) => {
+                    self.state = State::Bloom(Box::new(decoder));
+                    Ok(())
+                }
+                None => self.skip(reason(), module::skip_fields),
+            },
         }
+    }
+
+    /// Removes the sub-filters that came before the limit was reached.
+    pub(super) fn skip_large_filter(&mut self) -> Result<(), Failure> {
+        self.output.push_on_key("DEL", []);
+        self.skip("is a Bloom filter of more than 512 MiB".to_owned(), |_| Ok(()))
     }
 
     fn read_document(&mut self, module: &ModuleType) -> Result<(), Failure> {

@@ -8,20 +8,19 @@
 mod error;
 mod extensions;
 mod input;
-mod long_string;
 mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
+use adapter_commands::command::generic::rdb::long_string::LongString;
 use adapter_commands::command::generic::rdb::template::{self, Templates};
-use adapter_commands::command::generic::rdb::vector_set;
+use adapter_commands::command::generic::rdb::{bloom, vector_set};
 use bytes::Bytes;
 
 pub use self::error::Error;
 pub use self::extensions::SkippedKey;
 use self::input::Input;
-use self::long_string::LongString;
 use self::output::{COMMAND_BYTES, Output, word};
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::MAX_DATABASES;
@@ -69,6 +68,7 @@ enum State {
     Collection(Decoder),
     Stream(Box<StreamDecoder>),
     VectorSet(vector_set::Decoder),
+    Bloom(Box<bloom::Decoder>),
     Ended,
 }
 
@@ -197,6 +197,10 @@ impl<R: Read> Commands<R> {
             State::VectorSet(decoder) => {
                 decoder.step(input)?.map(|element| output.add_vector(&decoder.layout, &element)).is_some()
             }
+            State::Bloom(decoder) => match decoder.step(input, &mut |part| output.add_bloom_part(part))? {
+                false if decoder.is_too_large() => return self.skip_large_filter(),
+                has_more => has_more,
+            },
             State::Ended => return Ok(()),
         };
         if !has_more {
@@ -290,6 +294,8 @@ impl<R: Read> Commands<R> {
     fn ignore(&mut self, what: String) {
         if self.ignored.len() < MAX_KEPT {
             self.ignored.insert(what);
+        } else if !self.ignored.contains(&what) {
+            self.ignored.insert(format!("more than these {MAX_KEPT} items"));
         }
     }
 

@@ -7,6 +7,7 @@ use adapter_commands::command::generic::rdb::BAD_FORMAT;
 use adapter_commands::command::generic::rdb::stream_decoder::Part;
 use adapter_commands::command::generic::rdb::value::Item;
 use adapter_commands::command::generic::rdb::vector_set::Decoded;
+use adapter_commands::command::generic::rdb::{bloom, long_string};
 use adapter_commands::command::hash::MAX_FIELD_DEADLINE;
 use adapter_commands::command::number::{format_f64, format_u64};
 use adapter_commands::command::stream::idempotence::Tracker;
@@ -14,10 +15,11 @@ use adapter_commands::command::vector::{Layout, math};
 use bytes::Bytes;
 
 /// A command takes no further element once its arguments have this many bytes.
-pub(super) const COMMAND_BYTES: usize = 256 << 10;
+pub(super) const COMMAND_BYTES: usize = long_string::CHUNK_BYTES;
 /// A command also takes no further element once it has this many arguments.
 pub(super) const COMMAND_ARGS: usize = 4096;
 
+const BFRESTORE: &str = "RAFT.BFRESTORE";
 const XRESTORE: &str = "RAFT.XRESTORE";
 
 pub(super) const fn word(text: &'static str) -> Bytes {
@@ -115,6 +117,16 @@ impl Output {
             args.extend([word("REDUCED-FROM"), format_u64(layout.input_dimension.into())]);
         }
         self.push_on_key("VADD", args);
+    }
+
+    pub(super) fn add_bloom_part(&mut self, part: bloom::Part<'_>) -> Outcome<()> {
+        match part {
+            bloom::Part::Head(chain) => self.push_on_key(BFRESTORE, [word("HEAD"), chain.encode().into()]),
+            bloom::Part::Bits(offset, bytes) => {
+                self.push_on_key(BFRESTORE, [word("BITS"), format_u64(offset), copy(bytes)])
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn add_stream_part(&mut self, part: Part<'_>) -> Outcome<()> {

@@ -1,10 +1,10 @@
 //! RDB files around each size limit of the reader.
 
 use adapter_commands::command::generic::rdb::crc64;
+use adapter_commands::command::generic::rdb::long_string::COMPRESSED_STEP;
 use adapter_commands::command::generic::rdb::writer::{put_length, put_string};
 
 use super::input::{CHECKSUM_STEP, FIRST_ALLOCATION};
-use super::long_string::COMPRESSED_STEP;
 use super::output::COMMAND_ARGS;
 use super::*;
 
@@ -85,7 +85,8 @@ fn aux_fields_and_warnings_are_kept_up_to_the_limit() {
             put_length(&mut records, number << 10);
             put_length(&mut records, module::END);
         }
-        assert_eq!(kept(&records), [n.min(MAX_KEPT); 2]);
+        // One further warning says that there are more.
+        assert_eq!(kept(&records), [n.min(MAX_KEPT), n]);
     }
 }
 

@@ -261,7 +261,18 @@ impl EmbeddedAdapter {
 
     /// Evicts the flushed values that are still the newest, between runs.
     pub(crate) fn evict(&self, store: &Store, flushed: &[FlushedValue]) -> Result<(), StorageError> {
-        flushed.chunks(EVICTIONS_PER_BATCH).try_for_each(|flushed| self.between_runs(|| store.evict(flushed)))
+        flushed
+            .chunks(EVICTIONS_PER_BATCH)
+            .try_for_each(|flushed| self.between_runs(|| store.evict(flushed)))?;
+        self.reclaimer.count_evicted(flushed.iter().map(|value| value.pointer.len).sum());
+        Ok(())
+    }
+
+    /// Frees the disk space of evicted values in the background, if that is worth a compaction.
+    pub(crate) fn reclaim_evicted(&self) {
+        if self.reclaimer.has_much_evicted(|| self.store.load().content_bytes()) {
+            self.reclaim();
+        }
     }
 
     /// Calls `work` while no run is being applied.

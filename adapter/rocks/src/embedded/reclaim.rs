@@ -1,4 +1,5 @@
-//! Compacts the store to reclaim disk space while a limit rejects writes. Otherwise RocksDB's own compactions do that.
+//! Compacts the store to reclaim disk space while a limit rejects writes, or after many values have moved to Kiwi.
+//! RocksDB's own compactions wait for further writes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,6 +10,8 @@ use crate::embedded::db::store::Store;
 
 /// The pause after a compaction, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 10;
+/// Fewer evicted bytes are not worth a compaction.
+const MIN_EVICTED: u64 = 64 << 20;
 
 /// Runs full compactions on a background thread, on demand.
 #[derive(Default)]
@@ -25,20 +28,32 @@ struct LastCompaction {
     index: Option<u64>,
     /// The earliest start of the next compaction.
     rests_until: Option<Instant>,
+    /// The bytes of the values that were replaced by pointers since its start.
+    evicted: u64,
 }
 
 impl Reclaimer {
-    /// Starts a compaction, unless one is running, the pause has not elapsed, or nothing was applied since the last
+    pub(crate) fn count_evicted(&self, bytes: u64) {
+        lock(&self.last).evicted += bytes;
+    }
+
+    /// Whether evicted values may take half of a store of this size.
+    pub(crate) fn has_much_evicted(&self, stored: impl FnOnce() -> u64) -> bool {
+        let evicted = lock(&self.last).evicted;
+        evicted >= MIN_EVICTED && evicted >= stored() / 2
+    }
+
+    /// Starts a compaction, unless one is running, the pause has not elapsed, or nothing has changed since the last
     /// one.
     pub(crate) fn start(&self, store: Arc<Store>) {
         let index = store.state().applied.position.index;
         {
             let mut last = lock(&self.last);
             let rests = last.rests_until.is_some_and(|until| Instant::now() < until);
-            if last.is_running || rests || last.index == Some(index) {
+            if last.is_running || rests || last.index == Some(index) && last.evicted == 0 {
                 return;
             }
-            *last = LastCompaction { is_running: true, index: Some(index), rests_until: None };
+            *last = LastCompaction { is_running: true, index: Some(index), rests_until: None, evicted: 0 };
         }
         let last = Arc::clone(&self.last);
         let work = move |is_stopping: &AtomicBool| {
@@ -59,4 +74,25 @@ impl Reclaimer {
 
 fn lock(last: &Mutex<LastCompaction>) -> MutexGuard<'_, LastCompaction> {
     last.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn evicted_bytes_ask_for_one_compaction_from_either_threshold() {
+        let (_dir, store) = new_store();
+        let store: Arc<Store> = store.into();
+        for (stored, threshold) in [(0, MIN_EVICTED), (4 * MIN_EVICTED, 2 * MIN_EVICTED)] {
+            for evicted in around(threshold) {
+                let reclaimer = Reclaimer::default();
+                reclaimer.count_evicted(evicted);
+                assert_eq!(reclaimer.has_much_evicted(|| stored), evicted >= threshold);
+                reclaimer.start(Arc::clone(&store));
+                assert!(!reclaimer.has_much_evicted(|| stored));
+            }
+        }
+    }
 }

@@ -109,3 +109,26 @@ pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Sweep
     txn.commit(position)?;
     Ok(if is_last { SweepStatus::Last } else { SweepStatus::More })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::EmbeddedAdapter;
+    use crate::embedded::offload::dirty_log::SegmentQueue;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn the_sweep_pauses_only_above_the_backlog_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = EmbeddedAdapter::open_tracked(dir.path(), &conf::Storage::default(), false).unwrap();
+        let status = |names| {
+            let store = index.store();
+            *store.dirty_log().unwrap().queue() = SegmentQueue::of_size(names);
+            sweep_some(&store, &mut Progress::default()).unwrap()
+        };
+        assert_eq!(
+            around(MAX_DIRTY_NAMES).map(status),
+            [SweepStatus::Last, SweepStatus::Last, SweepStatus::Later]
+        );
+    }
+}

@@ -1,6 +1,9 @@
 //! The adapter: commands run over the index, and run again once the values they were missing have been fetched.
 
+mod misses;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -28,6 +31,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 
+use self::misses::{Miss, MissCounter};
 use super::client::{Client, Target};
 use super::connection_state::{ConnectionState, LossReport, missing_value_message};
 use super::discovery::Discovery;
@@ -50,10 +54,6 @@ use crate::embedded::{EmbeddedAdapter, OpenError};
 
 /// Delay before a run retries values that could not be fetched.
 const RETRY: Duration = Duration::from_millis(50);
-/// Rounds without finding the same value after which it is reported to the worker. Before, it may just have changed.
-const REPORT_ROUNDS: u32 = 2;
-/// Such rounds after which a read stops waiting for the repair.
-const MAX_MISSING_ROUNDS: u32 = 60;
 /// Runs are held up while more dirty names than this wait to be flushed. Each takes some 40 bytes in the dirty log
 /// on disk.
 const MAX_PENDING_CHANGES: usize = 10_000_000;
@@ -87,26 +87,6 @@ pub struct KiwiAdapter {
     import: KiwiImport,
     discovery: Arc<Discovery>,
     warm_up: AbortHandle,
-}
-
-/// Counts consecutive rounds in which the same value was missing.
-#[derive(Default)]
-struct MissCounter {
-    missing: Option<RemoteValue>,
-    rounds: u32,
-}
-
-impl MissCounter {
-    /// Records what a round was missing; returns how often in a row that has happened before.
-    async fn count(&mut self, missing: RemoteValue) -> u32 {
-        if self.missing.as_ref() == Some(&missing) {
-            self.rounds += 1;
-            tokio::time::sleep(RETRY).await;
-        } else {
-            *self = Self { missing: Some(missing), rounds: 0 };
-        }
-        self.rounds
-    }
 }
 
 impl KiwiAdapter {
@@ -215,12 +195,15 @@ impl KiwiAdapter {
         extra: Vec<RemoteValue>,
     ) -> Result<Option<RemoteValue>, FetchError> {
         let Some(missing) = context.fetch_missing(fetcher, extra).await? else { return Ok(None) };
-        let rounds = misses.count(missing.clone()).await;
-        if rounds >= REPORT_ROUNDS {
+        let miss = misses.count(&missing);
+        if miss >= Miss::Repeated {
+            tokio::time::sleep(RETRY).await;
+        }
+        if miss >= Miss::Lost {
             self.losses.note(&missing.0);
             self.work.notify_one();
         }
-        Ok((rounds >= MAX_MISSING_ROUNDS).then_some(missing))
+        Ok((miss == Miss::Unrepaired).then_some(missing))
     }
 
     fn snapshot_values(&self) -> SnapshotValues {

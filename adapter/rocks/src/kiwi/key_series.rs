@@ -85,4 +85,17 @@ mod tests {
         let with_gap = |gap: u64| misses([0, gap, gap + 1].iter().map(u64::to_string));
         assert_eq!(around(2 * FIRST_WINDOW).map(with_gap), [2, 2, 3]);
     }
+
+    #[test]
+    fn the_counter_is_one_of_the_last_numbers() {
+        let at = |place: usize| misses((0..4).map(|number| format!("{number}{}", ":7".repeat(place - 1))));
+        assert_eq!(around(MAX_NUMBERS).map(at), [2, 2, 4]);
+    }
+
+    #[test]
+    fn the_window_stops_growing_at_its_limit() {
+        let mut series = KeySeries::default();
+        let largest = (0..9).map(|number| series.predict(number.to_string().as_bytes()).len() as u64).max();
+        assert_eq!(largest, Some(MAX_WINDOW));
+    }
 }

@@ -190,4 +190,15 @@ mod tests {
             assert_eq!(named_in(&store, &batches).unwrap().len(), usize::from(key.len() <= MAX_KEY));
         }
     }
+
+    #[test]
+    fn reading_ahead_by_rows_stops_after_its_last_round() {
+        let ((_dir, store), mut ahead) = (new_store(), ReadAhead::default());
+        let content = put_remote_list(&store, 100, 1);
+        store.lock_and_drain().unwrap();
+        for round in 0..=HASH_ROUNDS + 1 {
+            let found = ahead.in_hash(&store, &content, 4, MAX_BYTES).unwrap();
+            assert_eq!(found.is_empty(), round == 0 || round > HASH_ROUNDS, "{round}");
+        }
+    }
 }

@@ -6,9 +6,11 @@
   {{- $host := printf "%s-%d.%s" (include "kiwi-raft.fullname" $.root) . (include "kiwi-raft.peerDomain" $.root) -}}
   {{- $join = append $join (printf "%s:16400" $host) -}}
 {{- end -}}
+{{- $any := ternary "[::]" "0.0.0.0" (default false $values.ipv6) -}}
+{{- $secrets := .root.Files.Lines "secret-options.txt" -}}
 {{- $own := dict
   "node" (dict "data_dir" "/var/lib/raft-proxy/node" "watch_config" true)
-  "listen" (dict "resp" "0.0.0.0:6400" "raft" "0.0.0.0:16400" "http" "0.0.0.0:9640")
+  "listen" (dict "resp" (print $any ":6400") "raft" (print $any ":16400") "http" (print $any ":9640"))
   "cluster" (dict "join" $join "size" .size)
   "storage" (ternary (dict "kind" "kiwi" "address" "127.0.0.1:7379") (dict "kind" "embedded") $values.kiwi.enabled)
 -}}
@@ -38,9 +40,24 @@
 {{- range $section, $options := mergeOverwrite $defaults (deepCopy $values.config) $own }}
 [{{ $section }}]
 {{- range $key, $value := $options }}
+{{- if not (has (printf "%s.%s" $section $key) $secrets) }}
 {{ $key }} = {{ toJson $value }}
 {{- end }}
+{{- end }}
 {{ end -}}
+{{- end }}
+
+{{/* The secret options in `config`, as JSON: their variables, and their values in base64. */}}
+{{- define "kiwi-raft.secretOptions" -}}
+{{- $found := dict -}}
+{{- range $name := .Files.Lines "secret-options.txt" | compact -}}
+  {{- $path := splitList "." $name -}}
+  {{- with dig (first $path) (last $path) "" $.Values.config -}}
+    {{- $text := ternary . (toJson .) (kindIs "string" .) -}}
+    {{- $_ := set $found (print "RAFT_PROXY_" ($name | replace "." "_" | upper)) (b64enc $text) -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $found -}}
 {{- end }}
 
 {{/* Kiwi listens on the pod's loopback, so only its own node reaches it. */}}

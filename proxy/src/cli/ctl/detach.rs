@@ -1,4 +1,4 @@
-//! `ctl detach`: makes a node's Kiwi usable on its own.
+//! `ctl detach`: makes a node's storage server usable on its own.
 
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
         pairs.filter_map(|pair| Some((pair[0].as_str()?.to_owned(), pair[1].clone()))).collect();
     let fields = Value::Object(fields);
     let mut text = format!(
-        "Kiwi is detached at index {}: {} keys verified, {} with an expiry time",
+        "The storage is detached at index {}: {} keys verified, {} with an expiry time",
         fields["index"], fields["keys"], fields["expiring_keys"]
     );
     if let Some(path) = fields["export_path"].as_str() {
         let count = &fields["exported_keys"];
-        text += &format!("\n{count} keys that Kiwi cannot hold in full are in {path} on that node");
+        text += &format!("\n{count} keys that it cannot hold in full are in {path} on that node");
     }
     call.show(&text, fields)
 }

@@ -1,8 +1,6 @@
 //! `raft-proxy ctl health`: checks that every node is healthy and the cluster is available.
 
-use std::time::Duration;
-
-use raft::status::{MemberStatus, NodeStatus, Role};
+use raft::status::MemberStatus;
 use serde_json::json;
 use tabled::Tabled;
 use tabled::settings::Style;
@@ -10,9 +8,7 @@ use tabled::settings::Style;
 use super::super::failure::Failure;
 use super::super::status;
 use super::call::{Call, print_json};
-
-/// A node that has been busy with one command for this long is unhealthy, as it is for `/readyz`.
-const TOO_BUSY: Duration = Duration::from_secs(1);
+use crate::conditions::{Condition, Verdict};
 
 #[derive(Tabled)]
 struct Row {
@@ -22,12 +18,11 @@ struct Row {
     error: String,
 }
 
-/// Prints the health of all members, and fails if any is unhealthy.
+/// Prints the health of all members, and fails if there is any condition.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
-    let members = status::ask(call.address, &call.login, call.patience)?;
-    let rows: Vec<Row> = members.iter().map(row).collect();
-    let cluster = cluster_error(&members);
-    let healthy = cluster.is_none() && rows.iter().all(|row| row.health);
+    let Verdict { members, conditions } = status::ask_verdict(call.address, &call.login, call.patience)?;
+    let rows: Vec<Row> = members.iter().map(|member| row(member, &conditions)).collect();
+    let (cluster, healthy) = (messages(&conditions, None), conditions.is_empty());
     if call.args.get_flag("json") {
         let nodes: Vec<_> = rows
             .iter()
@@ -35,9 +30,12 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
                 json!({ "id": row.id, "address": row.address, "healthy": row.health, "error": row.error })
             })
             .collect();
-        print_json(&json!({ "healthy": healthy, "error": cluster, "nodes": nodes }))?;
+        print_json(
+            &json!({ "healthy": healthy, "error": cluster, "nodes": nodes, "conditions": conditions }),
+        )?;
     } else {
         println!("{}", tabled::Table::new(&rows).with(Style::sharp()));
+        conditions.iter().for_each(|condition| println!("{condition}"));
     }
     match cluster {
         Some(error) => Err(Failure::Unhealthy(error)),
@@ -46,39 +44,13 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     }
 }
 
-fn row(member: &MemberStatus) -> Row {
-    let error = node_error(member.node.as_ref());
+fn messages(conditions: &[Condition], node: Option<u64>) -> Option<String> {
+    let own = conditions.iter().filter(|condition| condition.node == node);
+    own.map(|condition| condition.message.clone()).reduce(|all, next| format!("{all}; {next}"))
+}
+
+fn row(member: &MemberStatus, conditions: &[Condition]) -> Row {
+    let error = messages(conditions, Some(member.id));
     let address = member.node.as_ref().map_or_else(|| member.raft.clone(), |node| node.resp.clone());
     Row { id: member.id, address, health: error.is_none(), error: error.unwrap_or_default() }
-}
-
-fn node_error(node: Option<&NodeStatus>) -> Option<String> {
-    match node {
-        None => Some("unreachable".to_owned()),
-        Some(node) if !node.storage.ok => Some(format!("storage: {}", node.storage.detail)),
-        Some(node) if !node.alarms.is_empty() => {
-            Some(node.alarms.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
-        }
-        Some(node) if node.role != Role::Standalone && node.leader.is_none() => Some("no leader".to_owned()),
-        Some(node) if node.busy.duration() >= Some(TOO_BUSY) => Some(node.busy.to_string()),
-        Some(_) => None,
-    }
-}
-
-/// Why the cluster cannot serve.
-fn cluster_error(members: &[MemberStatus]) -> Option<String> {
-    let nodes = || members.iter().filter_map(|member| member.node.as_ref());
-    if members.is_empty() {
-        return Some("the node belongs to no cluster".to_owned());
-    }
-    if nodes().any(|node| node.role == Role::Standalone) {
-        return None;
-    }
-    if let Some(error) = status::missing_majority(members) {
-        return Some(error);
-    }
-    if !nodes().any(|node| node.role == Role::Leader) {
-        return Some("there is no leader".to_owned());
-    }
-    None
 }

@@ -49,6 +49,7 @@ pub(super) fn command() -> Command {
         .arg(
             Arg::new("addr")
                 .long("addr")
+                .env(super::flags::ADDRESS)
                 .value_name("HOST:PORT")
                 .default_value("127.0.0.1:6400")
                 .global(true)
@@ -117,7 +118,7 @@ pub(super) fn command() -> Command {
         )
         .subcommand(
             Command::new("detach")
-                .about("Make a node's Kiwi usable on its own, and stop using it; stop all writers first"),
+                .about("Make a node's storage usable on its own, and stop using it; stop all writers first"),
         )
         .subcommand(Command::new("leave").about("Make a node leave its cluster"))
         .subcommand(

@@ -29,7 +29,27 @@ const READER: &[&str] = &[
     "+raft.consistency",
     "+raft.token",
     "+raft.wait",
+    "+subscribe",
+    "+unsubscribe",
+    "+psubscribe",
+    "+punsubscribe",
 ];
+/// Sentinel's event channels. A pattern is allowed only as it is listed, so the others are those of node-redis.
+const EVENTS: &[&str] = &[
+    "&[-+]*",
+    "&[-+]sdown",
+    "&[-+]odown",
+    "&switch-master",
+    "&+switch-master",
+    "&+slave",
+    "&+sentinel",
+    "&+slave-reconf-done",
+];
+/// All applications share the functions and the scripts, so a user that is limited to some keys must not remove them.
+const SHARED_CODE: &[&str] =
+    &["-function|load", "-function|delete", "-function|flush", "-function|restore", "-script|flush"];
+/// What the console and `ctl health` need.
+const VIEWER: &[&str] = &["+@connection", "-@dangerous", "+info", "+role", "+raft.status"];
 /// Discovery through Sentinel. Rules can name it from cluster version 5.
 const SENTINEL: &[&str] = &["+sentinel", "-sentinel|failover"];
 
@@ -49,6 +69,13 @@ pub(super) fn command() -> Command {
                         .long("read-only")
                         .action(clap::ArgAction::SetTrue)
                         .help("Allow only reads"),
+                )
+                .arg(
+                    Arg::new("viewer")
+                        .long("viewer")
+                        .action(clap::ArgAction::SetTrue)
+                        .conflicts_with_all(["keys", "read-only"])
+                        .help("Show the cluster's state, but no keys"),
                 ),
         )
         .subcommand(Command::new("list").about("List the users and their permissions"))
@@ -91,12 +118,19 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     let hidden = format!(">{password}");
     let patterns = call.args.get_many::<String>("keys").into_iter().flatten();
     let mut keys: Vec<String> = patterns.map(|pattern| format!("~{pattern}")).collect();
-    if keys.is_empty() {
+    let is_limited = !keys.is_empty();
+    if !is_limited && !call.args.get_flag("viewer") {
         keys.push("~*".to_owned());
     }
-    let rights = if call.args.get_flag("read-only") { READER } else { APPLICATION };
-    let mut rules = vec!["ACL", "SETUSER", name, "reset", "on", &hidden, "&*"];
-    rules.extend(keys.iter().map(String::as_str).chain(rights.iter().copied()));
+    let rights = if call.args.get_flag("viewer") {
+        VIEWER.to_vec()
+    } else if call.args.get_flag("read-only") {
+        [READER, EVENTS].concat()
+    } else {
+        [APPLICATION, &["&*"], if is_limited { SHARED_CODE } else { &[] }].concat()
+    };
+    let mut rules = vec!["ACL", "SETUSER", name, "reset", "on", &hidden];
+    rules.extend(keys.iter().map(String::as_str).chain(rights));
     client.call(&rules)?;
     if call.args.get_flag("read-only") {
         match client.call(&[&["ACL", "SETUSER", name], SENTINEL].concat()) {

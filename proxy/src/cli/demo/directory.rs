@@ -54,7 +54,10 @@ impl Directory {
     pub(super) fn shape(&self, nodes: Option<u16>, backend: Option<&str>) -> Result<(u16, String), Failure> {
         let earlier = self.earlier()?;
         let Some(first) = earlier.first() else {
-            return Ok((nodes.unwrap_or(NODES), backend.unwrap_or("embedded").to_owned()));
+            return Ok((
+                nodes.unwrap_or(NODES),
+                backend.unwrap_or_else(|| conf::Storage::default().kind.name()).to_owned(),
+            ));
         };
         let dir = self.path.display();
         let count = u16::try_from(earlier.len()).unwrap_or(u16::MAX);

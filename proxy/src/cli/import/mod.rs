@@ -38,13 +38,16 @@ pub(super) fn command() -> Command {
         .arg(
             Arg::new("file")
                 .value_name("FILE")
-                .required(true).num_args(1..)
+                .required(true)
+                .num_args(1..)
                 .value_parser(value_parser!(PathBuf))
-                .help("For each shard: an RDB file, an AOF, an AOF directory or a tar archive; - or an s3:// URL"),
+                .help("For each shard: an RDB file, AOF, AOF directory, tar archive, - or s3:// URL"),
         )
         .arg(
             Arg::new("to")
                 .long("to")
+                .visible_alias("addr")
+                .env(super::flags::ADDRESS)
                 .value_name("HOST:PORT")
                 .required_unless_present("dry-run")
                 .help("Any node's client port"),
@@ -63,10 +66,28 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(u64).range(1..=86_400))
                 .help("How long to retry while the cluster is unavailable"),
         )
-        .args(selection::Selection::args())
-.arg(Arg::new("max-expansion").long("max-expansion").value_name("RATIO").default_value("200").value_parser(value_parser!(u64).range(1..)).help("Refuse gzip or zstd input that expands further, beyond its first 256 MiB"))
-.arg(Arg::new("try-newer-rdb").long("try-newer-rdb").action(ArgAction::SetTrue).help("Read a newer RDB version, and stop at the first unknown type"))
-.args(login())
+        .args(super::selection::args())
+        .arg(
+            Arg::new("max-expansion")
+                .long("max-expansion")
+                .value_name("RATIO")
+                .default_value("200")
+                .value_parser(value_parser!(u64).range(1..))
+                .help("Refuse compressed input that expands further, beyond 256 MiB"),
+        )
+        .arg(
+            Arg::new("try-newer-rdb")
+                .long("try-newer-rdb")
+                .action(ArgAction::SetTrue)
+                .help("Read a newer RDB version, and stop at the first unknown type"),
+        )
+        .arg(
+            Arg::new("overwrite")
+                .long("overwrite")
+                .action(ArgAction::SetTrue)
+                .help("Replace the keys of an RDB file in a cluster that is in use"),
+        )
+        .args(login())
         .arg(json())
 }
 
@@ -76,7 +97,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let paths: Vec<PathBuf> = args.get_many("file").into_iter().flatten().cloned().collect();
     let timeout = Duration::from_secs(args.get_one::<u64>("timeout").copied().unwrap_or(60));
     let options = source::Options {
-        selection: selection::Selection::of(args).map_err(Failure::Usage)?,
+        selection: super::selection::of(args).map_err(Failure::Usage)?,
         max_expansion: args.get_one("max-expansion").copied().unwrap_or(1),
         tries_newer_rdb: args.get_flag("try-newer-rdb"),
     };
@@ -85,7 +106,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         Some(address) => Some(Target::inspect(Cluster::discover(address, Login::of(args)?, timeout)?)?),
         None => None,
     };
+    let overwrites = args.get_flag("overwrite");
+    target.iter().filter(|_| !overwrites).try_for_each(Target::check_empty)?;
     let survey = Survey::of(&source, &target.as_ref().map(|target| target.limits).unwrap_or_default())?;
+    if overwrites && survey.contents.aof_commands > 0 {
+        return Err(Failure::Usage("--overwrite needs RDB files, without AOF commands".to_owned()));
+    }
     let mut warnings: Vec<_> =
         survey.contents.ignored.iter().map(|what| format!("skipping {what}")).collect();
     warnings.extend(survey.contents.skipped.iter().map(|SkippedKey { database, key, reason }| {
@@ -97,6 +123,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         eprintln!("Warning: {warning}.");
     }
     let keys = match target.filter(|_| !args.get_flag("dry-run")) {
+        Some(target) if overwrites => Some(overwrite(&source, &target)?),
         Some(target) => Some(import(&source, &survey, &target)?),
         None => None,
     };
@@ -141,4 +168,58 @@ fn import(source: &Source, survey: &Survey, target: &Target) -> Result<u64, Fail
         deferred.restore(target, sender)
     })?;
     Ok(target.sizes()?.iter().sum())
+}
+
+/// Like [`import`], but deletes each key first, and leaves other keys and the function libraries alone.
+fn overwrite(source: &Source, target: &Target) -> Result<u64, Failure> {
+    let mut previous = None;
+    sender::with_sender(&target.cluster, |sender| {
+        source
+            .read("Importing", &mut |record| {
+                let args = source::borrowed(&record.args);
+                replace_key(&mut previous, record.database, &args, |args| sender.push(record.database, args))
+            })
+            .map(drop)
+    })?;
+    Ok(target.sizes()?.iter().sum())
+}
+
+/// Sends a command, after a DEL if it is the first for its key. The commands for one key are consecutive.
+fn replace_key(
+    previous: &mut Option<(u8, Vec<u8>)>,
+    database: u8,
+    args: &[&[u8]],
+    mut send: impl FnMut(&[&[u8]]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let Some(at) = adapter::command::resolve(args).ok().and_then(|spec| spec.key_indices(args).pop()) else {
+        return Ok(());
+    };
+    if previous.as_ref().is_none_or(|(number, key)| (*number, &key[..]) != (database, args[at])) {
+        // The reader deletes a key that turns out to be too large. If none of it was written, the old one stays.
+        if args[0] == b"DEL" {
+            return Ok(());
+        }
+        *previous = Some((database, args[at].to_vec()));
+        send(&[b"DEL", args[at]])?;
+    }
+    send(args)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_skipped_key_keeps_its_old_value_although_another_database_has_the_same_name() {
+        let (mut previous, mut sent) = (None, Vec::new());
+        for (database, line) in
+            [(0, "SADD k a"), (0, "SADD k b"), (1, "DEL k"), (2, "SADD k c"), (2, "DEL k")]
+        {
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let send = |args: &[&[u8]]| {
+                sent.push(format!("{database} {}", args.join(&b' ').escape_ascii()));
+                Ok(())
+            };
+            assert!(super::replace_key(&mut previous, database, &args, send).is_ok());
+        }
+        assert_eq!(sent, ["0 DEL k", "0 SADD k a", "0 SADD k b", "2 DEL k", "2 SADD k c", "2 DEL k"]);
+    }
 }

@@ -1,80 +1,17 @@
 //! Which keys are imported, and into which databases.
 
 use std::collections::{HashMap, HashSet};
-use std::ffi::OsString;
 
-use adapter::command::arg::is;
-use adapter::command::{self, Spec, glob, scripting};
-use adapter::keyspace::MAX_DATABASES;
+use adapter::command;
+use adapter::command::selection::{NOT_SELECTABLE, Selection, names_database};
 use adapter::rdb::{SkippedKey, shown};
 use bytes::Bytes;
-use clap::{Arg, ArgAction, ArgMatches, value_parser};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::source::borrowed;
 use super::survey::describe;
 
 const REWRITE: &str = "import an RDB file instead, or run BGREWRITEAOF first";
-
-/// The options that select and move keys.
-#[derive(Debug, Default)]
-pub(super) struct Selection {
-    included: Vec<OsString>,
-    excluded: Vec<OsString>,
-    databases: HashMap<u8, u8>,
-    skips_unsupported: bool,
-}
-
-impl Selection {
-    pub(super) fn args() -> [Arg; 4] {
-        let repeated = |name: &'static str, value: &'static str, help: &'static str| {
-            Arg::new(name).long(name).value_name(value).action(ArgAction::Append).help(help)
-        };
-        [
-            repeated("match", "PATTERN", "Import only keys that match; may be repeated")
-                .value_parser(value_parser!(OsString)),
-            repeated("exclude", "PATTERN", "Leave out keys that match; may be repeated")
-                .value_parser(value_parser!(OsString)),
-            repeated("map-db", "FROM:TO", "Put the keys of one database into another; may be repeated")
-                .value_parser(parse_mapping),
-            Arg::new("skip-unsupported")
-                .long("skip-unsupported")
-                .action(ArgAction::SetTrue)
-                .help("Leave out keys of unsupported types, and list them"),
-        ]
-    }
-
-    pub(super) fn of(args: &ArgMatches) -> Result<Self, String> {
-        let patterns = |name| args.get_many::<OsString>(name).into_iter().flatten().cloned().collect();
-        let mut databases = HashMap::new();
-        for &(from, to) in args.get_many::<(u8, u8)>("map-db").into_iter().flatten() {
-            if databases.insert(from, to).is_some() {
-                return Err(format!("--map-db names database {from} twice"));
-            }
-        }
-        Ok(Self {
-            included: patterns("match"),
-            excluded: patterns("exclude"),
-            databases,
-            skips_unsupported: args.get_flag("skip-unsupported"),
-        })
-    }
-
-    fn has_patterns(&self) -> bool {
-        !self.included.is_empty() || !self.excluded.is_empty()
-    }
-
-    fn selects(&self, key: &[u8]) -> bool {
-        let matches = |pattern: &OsString| pattern == "*" || glob::matches(pattern.as_encoded_bytes(), key);
-        (self.included.is_empty() || self.included.iter().any(matches)) && !self.excluded.iter().any(matches)
-    }
-}
-
-fn parse_mapping(text: &str) -> Result<(u8, u8), String> {
-    let number = |text: &str| text.parse().ok().filter(|number| *number < MAX_DATABASES);
-    let mapping = text.split_once(':').and_then(|(from, to)| number(from).zip(number(to)));
-    mapping.ok_or_else(|| format!("expected two database numbers below {MAX_DATABASES}, such as 3:0"))
-}
 
 /// Applies a selection during one pass.
 pub(super) struct Selector<'s> {
@@ -126,15 +63,15 @@ impl<'s> Selector<'s> {
     ) -> Result<Option<(u8, Vec<Bytes>)>, String> {
         let merges = self.shards.len() > 1 || !self.selection.databases.is_empty();
         let omits = self.selection.has_patterns() || !self.skipped.is_empty();
-        let target = self.selection.databases.get(&database).copied().unwrap_or(database);
+        let target = self.selection.target(database);
         // The survey reports an unknown command.
         let Some(spec) = (merges || omits).then(|| command::resolve(&borrowed(&args)).ok()).flatten() else {
             return Ok(Some((target, args)));
         };
         let call = borrowed(&args);
         let refuse = |why: &str| Err(format!("{} {why}; {REWRITE}", describe(&call)));
-        if reads_unnamed_keys(spec, &call) || merges && spans_databases(spec, &call) {
-            return refuse("cannot be replayed on selected, mapped or merged data");
+        if merges && (matches!(spec.name, "flushall" | "flushdb") || names_database(spec, &call)) {
+            return refuse(NOT_SELECTABLE);
         }
         let keys = spec.key_indices(&call);
         let selected: Vec<usize> =
@@ -145,16 +82,9 @@ impl<'s> Selector<'s> {
         if merges {
             selected.iter().try_for_each(|at| self.claim(database, target, call[*at]))?;
         }
-        let width = match spec.name {
-            _ if selected.len() == keys.len() => return Ok(Some((target, args.clone()))),
-            _ if selected.is_empty() => return Ok(None),
-            "del" | "unlink" => 1,
-            // Only a successful `MSETNX` is logged.
-            "mset" | "msetnx" => 2,
-            _ => return refuse("uses both selected and other keys"),
-        };
-        let kept = selected.into_iter().flat_map(|at| args[at..].iter().take(width));
-        Ok(Some((target, args[..1].iter().chain(kept).cloned().collect())))
+        self.selection
+            .narrow(spec, &args)
+            .map_or_else(refuse, |kept| Ok((!kept.is_empty()).then_some((target, kept))))
     }
 
     /// Fails if another shard or database has supplied the same key.
@@ -169,14 +99,4 @@ impl<'s> Selector<'s> {
             )),
         }
     }
-}
-
-fn reads_unnamed_keys(spec: &Spec, args: &[&[u8]]) -> bool {
-    scripting::is_run(spec.name)
-        || spec.name == "sort" && args[2..].iter().any(|arg| is(arg, "by") || is(arg, "get"))
-}
-
-fn spans_databases(spec: &Spec, args: &[&[u8]]) -> bool {
-    matches!(spec.name, "flushall" | "flushdb" | "swapdb" | "move")
-        || spec.name == "copy" && args[3..].iter().any(|arg| is(arg, "db"))
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use adapter::command::arg::{is, parse_i64};
 use adapter::command::number::format_u64;
 use adapter::command::replicated;
+use adapter::command::selection::Selection;
 use adapter::keyspace::MAX_DATABASES;
 use adapter::{aof, rdb};
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use smallvec::SmallVec;
 use super::super::failure::Failure;
 use super::super::stream::bar;
 use super::files::{self, Part, Shard};
-use super::selection::{Selection, Selector};
+use super::selection::Selector;
 
 const BUFFER: usize = 256 << 10;
 /// The size of the random mark that `redis-cli --rdb -` leaves after the RDB data.

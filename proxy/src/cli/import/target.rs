@@ -54,9 +54,7 @@ impl Target {
         // A standalone node reports 0, and accepts everything.
         let version = ask(&[b"RAFT.CLUSTER", b"VERSION"])?.filter(|version| *version > 0);
         limits.cluster_version = version.and_then(|version| version.try_into().ok()).unwrap_or(u16::MAX);
-        let target = Self { cluster, limits, data_bytes };
-        target.check_empty()?;
-        Ok(target)
+        Ok(Self { cluster, limits, data_bytes })
     }
 
     /// The number of keys in each database.

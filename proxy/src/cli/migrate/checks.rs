@@ -69,7 +69,7 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
     }
     let is_resumed = replication::follows(&target, &migration.sources);
     let erases = !is_resumed && target_is_used(&mut report, migration, &target, args.get_flag("replace"))?;
-    databases(&mut report, &mut migration.target, &infos)?;
+    databases(&mut report, migration, &infos)?;
     memory(&report, &mut migration.target, &infos)?;
     extras(&mut report, migration)?;
     let uses_psync = method(&mut report, migration, args)?;
@@ -154,8 +154,21 @@ fn target_is_used(
     Ok(is_used)
 }
 
-fn databases(report: &mut Report, target: &mut Server, infos: &[Info]) -> Result<(), Failure> {
+fn databases(
+    report: &mut Report,
+    Migration { target, selected, .. }: &mut Migration,
+    infos: &[Info],
+) -> Result<(), Failure> {
     let counts = sources::counts(infos, "keys");
+    for database in counts.keys().filter_map(|number| u8::try_from(*number).ok()) {
+        if let Some(other) = selected.selection.merged_with(database) {
+            report.fail(
+                "databases",
+                format!("{database} and {other} have the same target; only import can merge databases"),
+            );
+        }
+    }
+    let counts = selected.mapped(counts);
     let limit = target.config("databases")?.and_then(|limit| limit.parse::<u64>().ok());
     match counts.keys().last().zip(limit) {
         Some((last, limit)) if *last >= limit => {
@@ -199,6 +212,8 @@ fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure>
     let servers = &mut migration.sources.servers;
     let listed = servers[0].try_call(&["MODULE", "LIST"])?;
     let names = listed.items().iter().map(|module| module.field("name").text());
+    // Redis's module `bf` has four more types.
+    let names = names.map(|name| if name == "bf" { "bf, except for Bloom filters".to_owned() } else { name });
     let foreign: Vec<String> = names.filter(|name| !HARMLESS_MODULES.contains(&name.as_str())).collect();
     match (&listed, foreign.join(", ")) {
         (Value::Error(_), _) => report.warn("modules", "the source does not list them"),
@@ -217,16 +232,17 @@ fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure>
     // Each reading of the source lies between two of the target, however slow the network is.
     let before = clock_ms(&mut migration.target)?;
     let (theirs, after) = (clock_ms(&mut servers[0])?, clock_ms(&mut migration.target)?);
-    if let (Some(before), Some(theirs), Some(after)) = (before, theirs, after) {
-        let skew = (before - theirs).max(theirs - after);
-        if skew >= ADVISED_SKEW_MS {
-            report.warn(
-                "clocks",
-                format!("they differ by {skew} ms, which is added to or taken from every TTL"),
-            );
-        }
+    if let (Some(before), Some(theirs), Some(after)) = (before, theirs, after)
+        && let Some(skew) = excessive_skew(before, theirs, after)
+    {
+        report.warn("clocks", format!("they differ by {skew} ms, which is added to or taken from every TTL"));
     }
     Ok(())
+}
+
+/// The least difference between the clocks that explains these readings, if it deserves a warning.
+fn excessive_skew(before: i64, theirs: i64, after: i64) -> Option<i64> {
+    Some((before - theirs).max(theirs - after)).filter(|skew| *skew >= ADVISED_SKEW_MS)
 }
 
 fn clock_ms(server: &mut Server) -> Result<Option<i64>, Failure> {
@@ -286,4 +302,19 @@ fn buffers(report: &Report, source: &mut Server) -> Result<(), Failure> {
         None => report.warn("output buffer", "the source does not show client-output-buffer-limit"),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_skew_of_one_second_is_reported_in_either_direction_without_the_round_trip() {
+        for readings in [[4001, 4000, 3999], [7999, 8000, 8001]] {
+            assert_eq!(
+                readings.map(|theirs| excessive_skew(5000, theirs, 7000)),
+                [None, Some(1000), Some(1001)]
+            );
+        }
+    }
 }

@@ -43,7 +43,7 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Vec<S
             while let Some(at) = cursor {
                 migration.sources.servers[source].database = database;
                 let keys;
-                (keys, cursor) = migration.sources.servers[source].scan(&at)?;
+                (keys, cursor) = migration.selected.scan(&mut migration.sources.servers[source], &at)?;
                 compared += keys.len();
                 let new = |key| Suspect {
                     source,
@@ -100,7 +100,8 @@ pub(super) fn paused(
     let (has_field_ttls, mut compared) = (has_field_ttls(migration)?, 0);
     for batch in batches(busy) {
         let (keys, source) = (keys_of(batch), &mut migration.sources.servers[batch[0].source]);
-        (source.database, migration.target.database) = (batch[0].database, batch[0].database);
+        (source.database, migration.target.database) =
+            (batch[0].database, migration.selected.target(batch[0].database));
         let Some(theirs) = fingerprint::of(source, &keys, has_field_ttls, Some(deadline))? else { break };
         let Some(ours) = fingerprint::of(&mut migration.target, &keys, has_field_ttls, Some(deadline))?
         else {
@@ -172,7 +173,7 @@ fn unmatched(
 ) -> Result<Vec<Suspect>, Failure> {
     let mut prints = Vec::with_capacity(suspects.len());
     for batch in batches(&suspects) {
-        migration.target.database = batch[0].database;
+        migration.target.database = migration.selected.target(batch[0].database);
         prints.extend(
             fingerprint::of(&mut migration.target, &keys_of(batch), has_field_ttls, None)?
                 .unwrap_or_default(),

@@ -72,8 +72,8 @@ fn verify(
     let infos = migration.sources.infos(&["replication", "keyspace"])?;
     let Some(target) = replication::drain(migration, &infos, half)? else { return Ok(None) };
     // Neither side removes expired keys now, and both count them.
-    let (theirs, ours) = (sources::counts(&infos, "keys"), target.counts("keys"));
-    let verified = match theirs == ours {
+    let (theirs, ours) = (migration.selected.mapped(sources::counts(&infos, "keys")), target.counts("keys"));
+    let verified = match theirs == ours || migration.selected.omits_keys() {
         true => compare::paused(migration, busy, half.min(Instant::now() + max_pause / 8)),
         false => Err(Failure::Unhealthy(format!(
             "keys by database: {theirs:?} on the source, {ours:?} on the target"
@@ -92,9 +92,12 @@ fn take_over(migration: &mut Migration, plan: &Plan) -> Result<(), Failure> {
     if infos.iter().any(|info| info.text("role") != "master") {
         return Err(Failure::Failed("the source has become a replica; name its new primary".to_owned()));
     }
+    let expected =
+        if migration.selected.omits_keys() { vec![migration.target.info(&["keyspace"])?] } else { infos };
     migration.target.call(&["REPLICAOF", "NO", "ONE"])?;
     // Taking over discards the data if a full resync has started since the last poll.
-    if sources::lasting_keys(&infos) > 0 && migration.target.info(&["keyspace"])?.counts("keys").is_empty() {
+    if sources::lasting_keys(&expected) > 0 && migration.target.info(&["keyspace"])?.counts("keys").is_empty()
+    {
         return Err(Failure::Failed(
             "a full synchronization began during the cut-over; the target is empty".to_owned(),
         ));

@@ -40,6 +40,8 @@ enum Page {
     Json,
     /// The options and counts of a vector set. Its components differ between servers by rounding.
     VectorSet,
+    /// The counts of a Bloom filter. Servers split its bits into different chunks.
+    BloomFilter,
 }
 
 struct Reading<'a> {
@@ -122,6 +124,7 @@ impl Reading<'_> {
             Page::Entries(from) => vec![keyed("XRANGE", key, &[from, "+", "COUNT", count])],
             Page::Groups => vec![xinfo("STREAM"), xinfo("GROUPS")],
             Page::VectorSet => vec![keyed("VINFO", key, &[])],
+            Page::BloomFilter => vec![keyed("BF.INFO", key, &[])],
             Page::Json => vec![keyed("JSON.GET", key, &[])],
         }
     }
@@ -140,6 +143,7 @@ impl Reading<'_> {
                     "hash" | "set" | "zset" => Some(Page::Scan("0".to_owned())),
                     "stream" => Some(Page::Entries("-".to_owned())),
                     "vectorset" => Some(Page::VectorSet),
+                    "MBbloom--" | "bloomfltr" => Some(Page::BloomFilter),
                     "ReJSON-RL" => Some(Page::Json),
                     _ => None,
                 }
@@ -201,6 +205,13 @@ impl Reading<'_> {
             Page::VectorSet => {
                 self.add(
                     ["quant-type", "vector-dim", "size", "attributes-count"].map(|name| reply.field(name)),
+                );
+                None
+            }
+            Page::BloomFilter => {
+                self.add(
+                    ["Capacity", "Number of filters", "Number of items inserted"]
+                        .map(|name| reply.field(name)),
                 );
                 None
             }

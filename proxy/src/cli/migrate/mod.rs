@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`server`] | a connection that survives failovers |
 //! | [`sources`] | the primaries that hold the data |
+//! | [`selected`] | the keys that are copied |
 //! | [`checks`] | preflight checks |
 //! | [`replication`] | starts replication, and measures the lag |
 //! | [`scan`] | copies with `SCAN` and `DUMP` instead |
@@ -17,6 +18,7 @@ mod fence;
 mod fingerprint;
 mod replication;
 mod scan;
+mod selected;
 mod server;
 mod sources;
 
@@ -66,6 +68,8 @@ pub(super) fn command() -> Command {
             option("to", "HOST:PORT,...", "Client ports of the target; the others are used when one fails")
                 .required(true)
                 .value_delimiter(',')
+                .visible_alias("addr")
+                .env(flags::ADDRESS)
                 .value_parser(address),
             option("method", "METHOD", "How to copy; auto is psync where the source permits it")
                 .default_value("auto")
@@ -96,6 +100,7 @@ pub(super) fn command() -> Command {
                 .requires("source-cacert"),
             file("source-key", "Its private key").requires("source-cert"),
         ])
+        .args(super::selection::args())
         .args(flags::login())
 }
 
@@ -103,6 +108,7 @@ pub(super) fn command() -> Command {
 struct Migration {
     sources: Sources,
     target: Server,
+    selected: selected::Selected,
     /// How long a server or a replication link may be unavailable.
     timeout: Duration,
 }
@@ -111,10 +117,20 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let duration = |name: &str| args.get_one::<Duration>(name).copied().unwrap_or_default();
     let texts = |name: &str| args.get_many::<String>(name).into_iter().flatten().cloned().collect::<Vec<_>>();
     let timeout = duration("timeout");
-    let seed = Server::connect(texts("from"), login(args, "source-", SOURCE_PASSWORD)?, timeout)?;
-    let target = Server::connect(texts("to"), login(args, "", "RAFT_PROXY_LISTEN_PASSWORD")?, timeout)?;
-    let mut migration =
-        Migration { sources: Sources::discover(seed)?, target: target.following_redirects(), timeout };
+    let selected = selected::Selected::new(super::selection::of(args).map_err(Failure::Usage)?);
+    let seed = Server::connect(texts("from"), source_login(args)?, timeout)?;
+    let Login { user, password, tls } = Login::of(args)?;
+    let target = Server::connect(
+        texts("to"),
+        Login::new(user.unwrap_or_default(), password.unwrap_or_default(), tls),
+        timeout,
+    )?;
+    let mut migration = Migration {
+        sources: Sources::discover(seed)?,
+        target: target.following_redirects(),
+        selected,
+        timeout,
+    };
     let plan = checks::run(&mut migration, args)?;
     if args.get_flag("check") {
         return Ok(());
@@ -137,7 +153,16 @@ fn follow(
 ) -> Result<(), Failure> {
     replication::start(migration)?;
     replication::wait_until_close(migration, cutover::close_enough(max_pause))?;
-    let busy = if args.get_flag("no-compare") { Vec::new() } else { compare::all(migration, true)? };
+    let busy = if args.get_flag("no-compare") {
+        migration
+            .sources
+            .servers
+            .iter_mut()
+            .try_for_each(|source| migration.selected.list_skipped(source))?;
+        Vec::new()
+    } else {
+        compare::all(migration, true)?
+    };
     if args.get_flag("no-cutover") {
         println!("The cluster follows the source. Run this command without --no-cutover to cut over.");
         return Ok(());
@@ -161,12 +186,11 @@ fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
     }
 }
 
-/// Builds a login from the flags that start with `prefix`.
-fn login(args: &ArgMatches, prefix: &str, variable: &str) -> Result<Login, Failure> {
-    let text = |name: &str| args.get_one::<String>(&format!("{prefix}{name}")).cloned().unwrap_or_default();
-    let file = |name: &str| args.get_one::<PathBuf>(&format!("{prefix}{name}")).map(PathBuf::as_path);
-    if args.value_source(&format!("{prefix}password")) == Some(ValueSource::CommandLine) {
-        eprintln!("Warning: {}.", exposed::argument(&format!("--{prefix}password"), variable));
+fn source_login(args: &ArgMatches) -> Result<Login, Failure> {
+    let text = |name: &str| args.get_one::<String>(&format!("source-{name}")).cloned().unwrap_or_default();
+    let file = |name: &str| args.get_one::<PathBuf>(&format!("source-{name}")).map(PathBuf::as_path);
+    if args.value_source("source-password") == Some(ValueSource::CommandLine) {
+        eprintln!("Warning: {}.", exposed::argument("--source-password", SOURCE_PASSWORD));
     }
     let tls =
         file("cacert").map(|ca| tls::client::Client::new(ca, file("cert").zip(file("key")))).transpose();

@@ -29,8 +29,16 @@ pub(super) fn start(migration: &mut Migration) -> Result<(), Failure> {
     let [user, password] = [&login.user, &login.password].map(|text| text.as_deref().unwrap_or_default());
     let mut call = vec!["RAFT.FOLLOW", "AUTH", user, password];
     call.extend(login.tls.as_ref().map(|_| "TLS"));
-    call.push("SOURCES");
-    call.extend(servers.iter().flat_map(|source| <[&str; 2]>::from(sources::split(source.address()))));
+    let (options, mut call): (_, Vec<&[u8]>) =
+        (migration.selected.options(), call.into_iter().map(str::as_bytes).collect());
+    call.extend(options.iter().map(|option| &option[..]));
+    call.push(b"SOURCES");
+    call.extend(
+        servers
+            .iter()
+            .flat_map(|source| <[&str; 2]>::from(sources::split(source.address())))
+            .map(str::as_bytes),
+    );
     migration.target.call(&call)?;
     println!("The cluster follows the source, and refuses writes of its own clients.");
     Ok(())
@@ -46,7 +54,7 @@ enum Progress {
 }
 
 fn is_cut_off(target: &Info) -> bool {
-    target.text("role") != "master"
+    target.text("master_host") == "?"
 }
 
 fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progress, Failure> {

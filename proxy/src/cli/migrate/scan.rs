@@ -36,7 +36,7 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     migration.target.call(&["DBSIZE"])?;
     let theirs = sources::lasting_keys(&migration.sources.infos(&["keyspace"])?);
     let ours = sources::lasting_keys(&[migration.target.info(&["keyspace"])?]);
-    if theirs != ours {
+    if theirs != ours && !migration.selected.omits_keys() {
         return Err(Failure::Unhealthy(format!(
             "keys without a TTL: {theirs} on the source, {ours} on the target"
         )));
@@ -55,11 +55,11 @@ fn copy(migration: &mut Migration) -> Result<(), Failure> {
     let (target, mut copied, mut reported) = (&mut migration.target, 0, Instant::now());
     for (source, info) in migration.sources.servers.iter_mut().zip(&infos) {
         for database in info.counts("keys").into_keys() {
-            (source.database, target.database) = (database, database);
+            (source.database, target.database) = (database, migration.selected.target(database));
             let mut cursor = Some("0".to_owned());
             while let Some(at) = cursor {
                 let keys;
-                (keys, cursor) = source.scan(&at)?;
+                (keys, cursor) = migration.selected.scan(source, &at)?;
                 for keys in keys.chunks(BATCH) {
                     copied += copy_keys(source, target, keys)?;
                 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use adapter::command::arg;
 use adapter::command::attribution::Attribution;
 use adapter::{CommandBuffer, ReadOutcome, Reply, Spec};
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::inline_reads::{self, InlineKind};
 use super::time_slice::TimeSlice;
 use crate::connection::closed::Closed;
+use crate::connection::script_cache;
 use crate::connection::{Connection, store};
 use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
@@ -238,6 +240,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             return Ok(());
         }
+        let scripts = calls.iter().filter(|call| {
+            requests.args(call.request).nth(call.before).is_some_and(|name| arg::is(name, "eval_ro"))
+        });
+        let scripts: Vec<_> = scripts.map(|call| call.args(requests)).collect();
+        if !scripts.is_empty() {
+            Box::pin(script_cache::add(&self.caller.shared, scripts)).await;
+        }
         self.remember(calls, requests);
         let now_ms = self.caller.shared.handle.now_ms();
         let mut removal = Removal::None;
@@ -247,9 +256,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let begin = |call: &ReadCall| shared.handle.adapter().read(database, call.args(requests), now_ms);
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
-        let mut slice = TimeSlice::begin();
+        let mut slice = TimeSlice::begin(&shared.slices).await;
         for (position, call) in calls.iter().enumerate() {
-            slice.count_read(&shared.slices).await;
+            slice.count_read().await;
             let begun = if let Some(begun) = &mut begun { begun.next().await } else { None };
             let mut outcome = match (begun, &removal) {
                 (_, Removal::Done) => self.read(*call, requests, 0).await,
@@ -261,7 +270,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let mut keys = std::mem::take(&mut outcome.expired);
                 // One removal for all reads of the group, not one for each.
                 for later in &calls[position + 1..] {
-                    slice.count_read(&shared.slices).await;
+                    slice.count_read().await;
                     keys.extend(self.read(*later, requests, now_ms).await.expired);
                 }
                 removal = store::expire(&shared.handle, &keys)
@@ -275,6 +284,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 };
             }
             self.counts.add_lookups(outcome.lookups);
+            if outcome.reply.is_error() {
+                shared.eviction.answer_frequency(database, &call.borrowed_args(requests), &mut outcome.reply);
+            }
             if outcome.reply.is_error() {
                 self.caller.shared.stats.by_command.failed(call.found.spec, 1);
             }

@@ -5,7 +5,8 @@
 //! | [`group`] | writes and reads that run together |
 //! | [`inline_reads`] | the reads that may join a log entry between writes |
 //! | [`time_slice`] | a long run of reads, which yields to other tasks |
-//! | [`transaction`] | `WATCH`, and `MULTI` to `EXEC` |
+//! | [`transaction`] | `MULTI` to `EXEC` |
+//! | [`watch`] | `WATCH` |
 //! | [`blocking`] | commands that wait for an element |
 //! | [`pubsub`] | Pub/Sub |
 //! | [`local`] | the commands that the proxy answers itself, and rejected commands |
@@ -17,3 +18,4 @@ mod local;
 pub(super) mod pubsub;
 pub(super) mod time_slice;
 mod transaction;
+mod watch;

@@ -5,36 +5,35 @@
 //! run afterwards; none of them reads data. As in Redis, an error rolls nothing back. If the outcome of the proposal is
 //! unknown, `EXEC` reports that.
 //!
-//! `WATCH` reads the revisions of its keys on this node, at the connection's level, so later reads are at least as
-//! recent. `EXEC` compares them where its commands run: in the log entry, or in the view that it reads.
+//! `EXEC` compares the [watched](super::watch) revisions where its commands run: in the log entry, or in the view that it reads.
 //!
 //! `RAFT.ONCE id sequence EXEC` applies the transaction only once, however often the client retries it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use adapter::command::attribution::Attribution;
 use adapter::command::{once, revision, scripting};
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
-use raft::version::{WITH_REVISIONS, WITH_SHARED_STATE};
+use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::watch::{revision_calls, revisions_of};
 use crate::connection::Connection;
 use crate::connection::closed::Closed;
+use crate::connection::script_cache;
 use crate::local_commands::databases;
 use crate::local_commands::in_log::{LogContext, script_reads_by_log, with_script_limits};
-use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, named};
+use crate::session::Watched;
 use crate::session::transaction::{Queued, Transaction, is_tracking_command};
-use crate::session::{Watched, watched_bytes};
 use crate::stats::monitors::{Caller, is_shown, written};
 use crate::tracking::reads;
 use crate::users::Place;
 
 const NESTED: Reply = Reply::error("ERR MULTI calls can not be nested");
 const WATCH_INSIDE: Reply = Reply::error("ERR WATCH inside MULTI is not allowed");
-const TOO_MANY_WATCHED: Reply = Reply::error("ERR the watched keys are larger than query_buffer_bytes");
 const NOT_ALLOWED: Reply = Reply::error("ERR Command not allowed inside a transaction");
 const ABORTED: Reply = Reply::error("EXECABORT Transaction discarded because of previous errors.");
 const ANOTHER: Reply =
@@ -138,6 +137,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.counts.add(exec);
         self.counts.show_last(&self.caller);
         let began = Instant::now();
+        if queued.iter().any(|command| matches!(command, Queued::Data(found) if found.spec.name == "eval_ro"))
+            && self.store.barrier(&self.caller, self.caller.session.consistency).await.is_ok()
+        {
+            let calls =
+                transaction.data.calls().unwrap_or_default().into_iter().map(|(_, args)| args).collect();
+            Box::pin(script_cache::add(&self.caller.shared, calls)).await;
+        }
         // A read-only transaction is safe to repeat, so it ignores `once`.
         let answered = if transaction.writes {
             let answered = self.propose_watched(&mut transaction, &watched.keys, once).await;
@@ -256,48 +262,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         replies
     }
 
-    /// `WATCH`: records the revision of each key that is not already watched.
-    pub(crate) async fn watch(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        self.counts.add(found);
-        self.counts.show_last(&self.caller);
-        let began = Instant::now();
-        let reply = match self.note_revisions(&args[1..]).await {
-            Ok(()) => Reply::OK,
-            Err(reply) => {
-                self.caller.session.watched.has_failed = true;
-                reply
-            }
-        };
-        self.counts.end_group(&self.caller, began.elapsed());
-        self.put(&reply).await
-    }
-
-    async fn note_revisions(&mut self, keys: &[&[u8]]) -> Result<(), Reply> {
-        // Revisions and multiple databases require the same cluster version.
-        databases::learn_version(&self.caller.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
-        if !databases::has_several(&self.caller.shared) {
-            return Err(Reply::from(revision::NO_REVISIONS));
-        }
-        let (watched, database) = (&self.caller.session.watched.keys, self.caller.session.database);
-        let named = keys.iter().map(|key| DatabaseKey { database, key: Bytes::copy_from_slice(key) });
-        let new: BTreeSet<DatabaseKey> = named.filter(|key| !watched.contains_key(key)).collect();
-        if new.is_empty() {
-            return Ok(());
-        }
-        if watched_bytes(watched.keys().chain(&new))
-            > self.caller.shared.config.load().limits.query_buffer_bytes
-        {
-            return Err(TOO_MANY_WATCHED);
-        }
-        let revisions = revisions_of(
-            self.store
-                .read_together(&mut self.caller, &mut self.counts, revision_calls(new.iter()), &[])
-                .await?,
-        )?;
-        self.caller.session.watched.keys.extend(new.into_iter().zip(revisions));
-        Ok(())
-    }
-
     /// Proposes the transaction. Returns `None` if a watched key has changed.
     async fn propose_watched(
         &mut self,
@@ -347,32 +311,4 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 /// The reply if the queued commands cannot be decoded. No client input can cause that.
 fn unreadable(error: StorageError) -> Reply {
     Reply::from(Stop::Storage(error))
-}
-
-/// Builds one `RAFT.REVISION` call per database, preserving the order of the keys.
-fn revision_calls<'a>(keys: impl Iterator<Item = &'a DatabaseKey>) -> Vec<ReadCall> {
-    let mut calls: Vec<ReadCall> = Vec::new();
-    for DatabaseKey { database, key } in keys {
-        if calls.last().is_none_or(|call| call.database != *database) {
-            calls.push(ReadCall { database: *database, args: vec![Bytes::from_static(b"RAFT.REVISION")] });
-        }
-        if let Some(call) = calls.last_mut() {
-            call.args.push(key.clone());
-        }
-    }
-    calls
-}
-
-/// Extracts the revisions from `RAFT.REVISION` replies, or returns the first error.
-fn revisions_of(answers: Vec<Reply>) -> Result<Vec<u64>, Reply> {
-    let number = |reply| match reply {
-        Reply::Integer(revision) => u64::try_from(revision).unwrap_or_default(),
-        _ => 0,
-    };
-    let mut found = Vec::new();
-    for answer in answers {
-        let Reply::Array(revisions) = answer else { return Err(answer) };
-        found.extend(revisions.into_iter().map(number));
-    }
-    Ok(found)
 }

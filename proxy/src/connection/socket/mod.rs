@@ -54,7 +54,7 @@ pub(crate) struct Written {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
-    pub(super) fn new(stream: S, slot: Slot) -> Self {
+    pub(super) fn new(stream: S, slot: Option<Slot>) -> Self {
         Self {
             stream,
             parser: RequestParser::default(),

@@ -15,7 +15,8 @@ const RESERVED_IDLE: Duration = Duration::from_secs(60);
 
 /// A connection's listener slot, and whether the listener may still revoke it.
 pub(crate) struct ConnectionPermit {
-    slot: Arc<Slot>,
+    /// `None` for the console's connections, which hold a slot of the HTTP listener.
+    slot: Option<Arc<Slot>>,
     /// The client has sent a command.
     pub(super) has_spoken: bool,
     /// The slot can no longer be taken away.
@@ -23,13 +24,13 @@ pub(crate) struct ConnectionPermit {
 }
 
 impl ConnectionPermit {
-    pub(super) fn new(slot: Slot) -> Self {
-        Self { slot: Arc::new(slot), has_spoken: false, is_proven: false }
+    pub(super) fn new(slot: Option<Slot>) -> Self {
+        Self { slot: slot.map(Arc::new), has_spoken: false, is_proven: false }
     }
 
     /// Whether the slot is beyond `max_clients`, and so only for administration.
     pub(crate) fn is_reserved(&self) -> bool {
-        self.slot.is_reserved()
+        self.slot.as_deref().is_some_and(Slot::is_reserved)
     }
 
     /// Whether the slot is reserved and the client has sent no command.
@@ -42,13 +43,13 @@ impl ConnectionPermit {
         if self.is_proven || !self.has_spoken || caller.must_authenticate() {
             return Ok(());
         }
-        self.is_proven = self.slot.prove();
+        self.is_proven = self.slot.as_deref().is_none_or(Slot::prove);
         if self.is_proven { Ok(()) } else { Err(Closed::MadeRoom) }
     }
 
     /// The slot, while it can be taken away.
     pub(super) fn unproven(&self) -> Option<Arc<Slot>> {
-        (!self.is_proven).then(|| Arc::clone(&self.slot))
+        self.slot.as_ref().filter(|_| !self.is_proven).cloned()
     }
 
     /// The deadline for authenticating, or for the first command in a reserved slot.

@@ -24,7 +24,8 @@ const ASSETS: &[(&str, &str, &str)] = assets![
     SCRIPT => [
         "actions.mjs", "api.mjs", "charts.mjs", "dom.mjs", "format.mjs", "health.mjs", "main.mjs", "members.mjs",
         "metrics.mjs", "pages.mjs", "series.mjs", "slow-log.mjs", "storage.mjs", "timeline.mjs", "widgets.mjs",
-        "vendor/uPlot.iife.min.js",
+        "clients.mjs", "commands.mjs", "configuration.mjs", "keys.mjs", "panel.mjs", "prompt.mjs", "ranking.mjs",
+        "values.mjs", "vendor/uPlot.iife.min.js",
     ],
 ];
 

@@ -3,7 +3,13 @@
 //! | module | subject |
 //! |---|---|
 //! | [`assets`] | the embedded files |
+//! | [`commands`] | `/ui/commands`: runs commands as the request's user |
+//! | [`effect`] | which commands are refused or need confirmation |
+//! | [`text`] | bytes as text |
 //! | [`view`] | `/ui/state`: what one user may see and do |
 
 pub(super) mod assets;
+pub(super) mod commands;
+mod effect;
+mod text;
 pub(super) mod view;

@@ -2,12 +2,12 @@
 //!
 //! The status is 200 for every user. Each part requires permission for the equivalent command, and is null without it.
 
-use std::fmt::Write as _;
-
 use adapter::clock::unix_ms;
 use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
+use super::text::printable;
+use crate::conditions::Verdict;
 use crate::http::answer::{Failure, HttpResponse};
 use crate::http::call::HttpRequest;
 use crate::http::credentials::{self, Login};
@@ -86,13 +86,16 @@ fn denial(command: &[&str], check: &Result<(), Failure>) -> Option<(String, Valu
 
 async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
     // First, because it can take a second.
-    let members = shared.members().await;
+    let Verdict { members, conditions } = Verdict::new(shared, shared.members().await).await;
     let config = shared.config.load_full();
     let history = (!config.metrics.history_retention.is_zero()).then_some(config.metrics.history_interval);
     json!({
         "time_ms": unix_ms(),
         "node": shared.handle.status(),
         "members": members,
+        "conditions": conditions,
+        "size": config.cluster.size,
+        "rejoin": config.cluster.rejoin,
         "health": shared.handle.health_view(),
         "events_revision": timeline.revision(),
         "history_interval_seconds": history.map(|interval| interval.as_secs_f64()),
@@ -118,35 +121,4 @@ fn slow(entry: &Entry) -> Value {
         "address": entry.address,
         "client": printable(&entry.name),
     })
-}
-
-/// Bytes as unambiguous text: backslashes, invalid UTF-8, and control and invisible characters are escaped.
-fn printable(bytes: &[u8]) -> String {
-    const QUOTES: [char; 2] = ['"', '\''];
-    let mut text = String::new();
-    for chunk in bytes.utf8_chunks() {
-        for piece in chunk.valid().split_inclusive(QUOTES) {
-            let (plain, quote) = piece.split_at(piece.trim_end_matches(QUOTES).len());
-            text.extend(plain.escape_debug().chain(quote.chars()));
-        }
-        for byte in chunk.invalid() {
-            // Writing to a string cannot fail.
-            let _ = write!(text, "\\x{byte:02x}");
-        }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn text_is_kept_and_everything_invisible_is_escaped() {
-        for kept in ["", "<b>\"a\"</b> O'Neil ''", "grüße 键 नमस्ते"] {
-            assert_eq!(printable(kept.as_bytes()), kept);
-        }
-        assert_eq!(printable(b"a\r\n\xff\\xff"), r"a\r\n\xff\\xff");
-        assert_eq!(printable("a\u{202e}b\u{200b}".as_bytes()), r"a\u{202e}b\u{200b}");
-    }
 }

@@ -1,8 +1,11 @@
 //! `REPLICAOF` and `RAFT.FOLLOW`: they change the replicated state, and [`crate::follow`] acts on it.
 
 use adapter::command::follow::{self, Op, Setup, Steps, VERSION};
+use adapter::command::selection::Selection;
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
+use adapter::keyspace::MAX_DATABASES;
+use adapter::version::WITH_SOURCE_SELECTION;
 use adapter::{Reply, Stop};
 use conf::Consistency;
 use raft::ReadError;
@@ -15,6 +18,9 @@ use crate::shared::Shared;
 const NOT_YET: Stop = Stop::text(
     "ERR REPLICAOF needs cluster version 5 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
+const NO_SELECTION_YET: Stop = Stop::text(
+    "ERR selecting keys needs cluster version 6 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
+);
 /// The leader keeps two threads and a connection for each source.
 const MAX_SOURCES: usize = 256;
 const MAX_HOST_BYTES: usize = 255;
@@ -25,15 +31,32 @@ pub(super) async fn replicaof(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply>
         return take_over(shared).await;
     }
     let source = shared.config.load().source.clone();
-    start(shared, &args[1..], (&source.user, &source.password), source.tls).await
+    start(shared, &args[1..], (&source.user, &source.password), source.tls, None).await
 }
 
-/// `RAFT.FOLLOW [AUTH username password] [TLS] SOURCES host port [host port ...]`
+/// `RAFT.FOLLOW [AUTH username password] [TLS] [selection option ...] SOURCES host port [host port ...]`
 pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
     let source = shared.config.load().source.clone();
     let (mut login, mut tls, mut rest) = ((&*source.user, &*source.password), source.tls, &args[1..]);
+    let mut selection = Selection::default();
     loop {
         rest = match rest {
+            [word, pattern, rest @ ..] if arg::is(word, "match") => {
+                selection.included.push(pattern.to_vec());
+                rest
+            }
+            [word, pattern, rest @ ..] if arg::is(word, "exclude") => {
+                selection.excluded.push(pattern.to_vec());
+                rest
+            }
+            [word, from, to, rest @ ..] if arg::is(word, "mapdb") => {
+                selection.databases.insert(database(from)?, database(to)?);
+                rest
+            }
+            [word, rest @ ..] if arg::is(word, "skipunsupported") => {
+                selection.skips_unsupported = true;
+                rest
+            }
             [word, user, password, rest @ ..] if arg::is(word, "auth") => {
                 let utf8 = |bytes| std::str::from_utf8(bytes).map_err(|_| text::SYNTAX);
                 login = (utf8(user)?, utf8(password)?);
@@ -44,14 +67,28 @@ pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
                 rest
             }
             [word, addresses @ ..] if arg::is(word, "sources") => {
-                return start(shared, addresses, login, tls).await;
+                return start(shared, addresses, login, tls, Some(selection)).await;
             }
             _ => return Err(text::SYNTAX),
         };
     }
 }
 
-async fn start(shared: &Shared, args: &[&[u8]], (user, secret): (&str, &str), tls: bool) -> Outcome<Reply> {
+fn database(text: &[u8]) -> Outcome<u8> {
+    u8::try_from(arg::int(text)?)
+        .ok()
+        .filter(|number| *number < MAX_DATABASES)
+        .ok_or(Stop::text("ERR DB index is out of range"))
+}
+
+/// Without a selection, the current one stays.
+async fn start(
+    shared: &Shared,
+    args: &[&[u8]],
+    (user, secret): (&str, &str),
+    tls: bool,
+    selection: Option<Selection>,
+) -> Outcome<Reply> {
     let addresses = addresses(args)?;
     learn_version(shared, VERSION).await.map_err(|error| error.stop())?;
     if !shared.has_version(VERSION) {
@@ -61,7 +98,14 @@ async fn start(shared: &Shared, args: &[&[u8]], (user, secret): (&str, &str), tl
         .ok_or(Stop::text("ERR the password cannot be encrypted"))?;
     let cluster_id = shared.handle.status().cluster_id;
     let setup = Setup { cluster_id, user: user.to_owned(), sealed_password, tls };
-    commit(shared, Op::Start(setup, addresses.clone())).await?;
+    let op = match selection {
+        Some(selection) if shared.has_version(WITH_SOURCE_SELECTION) => {
+            Op::StartSelected(setup, addresses.clone(), selection)
+        }
+        Some(selection) if selection != Selection::default() => return Err(NO_SELECTION_YET),
+        _ => Op::Start(setup, addresses.clone()),
+    };
+    commit(shared, op).await?;
     tracing::info!(sources = ?addresses, "the cluster follows another server and refuses writes");
     Ok(Reply::OK)
 }

@@ -1,5 +1,4 @@
-//! `ROLE`, `FAILOVER`, and the replication state shown to Redis clients. Every node appears as a master without
-//! replicas, whichever is the Raft leader. A node without a majority appears as a replica whose link is down.
+//! `ROLE`, `FAILOVER`, and the replication state shown to Redis clients.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -8,6 +7,7 @@ use raft::status::Role;
 
 use crate::local_commands::context::Context;
 use crate::local_commands::redis_cluster;
+use crate::local_commands::sentinel::RedisRole;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
@@ -35,12 +35,28 @@ pub(super) fn role(context: &Context<'_>) -> Reply {
         let service = Reply::bulk(context.shared.config.load().listen.sentinel_service.as_bytes());
         return Reply::Array(vec![Reply::bulk(b"sentinel"), Reply::Array(vec![service])]);
     }
-    if !context.shared.handle.proxies().has_majority() {
-        let [role, host, link] = ["slave", "?", "connect"].map(|text| Reply::bulk(text.as_bytes()));
-        return Reply::Array(vec![role, host, Reply::Integer(0), link, Reply::Integer(-1)]);
-    }
-    let offset = Reply::count(replication_offset(context.shared));
-    Reply::Array(vec![Reply::bulk(b"master"), offset, Reply::Array(Vec::new())])
+    let (offset, text) =
+        (Reply::count(replication_offset(context.shared)), |text: &str| Reply::bulk(text.as_bytes()));
+    Reply::Array(match RedisRole::of(context.shared) {
+        RedisRole::Master(replicas) => {
+            let replicas = replicas.into_iter().map(|node| {
+                Reply::bulks(
+                    [node.place.host, node.place.port.to_string(), node.applied.to_string()].map(Into::into),
+                )
+            });
+            vec![text("master"), offset, Reply::Array(replicas.collect())]
+        }
+        RedisRole::Replica(Some(master)) => vec![
+            text("slave"),
+            text(&master.host),
+            Reply::Integer(master.port.into()),
+            text("connected"),
+            offset,
+        ],
+        RedisRole::Replica(None) => {
+            vec![text("slave"), text("?"), Reply::Integer(0), text("connect"), Reply::Integer(-1)]
+        }
+    })
 }
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`: transfers leadership.

@@ -52,30 +52,24 @@ pub(in crate::local_commands) async fn save(context: &Context<'_>) -> Outcome<Re
 
 /// `BGSAVE [SCHEDULE]`
 pub(super) fn background_save(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
+    let is_saving = Saves::now(context.shared).making.is_some();
     match args {
+        [_] if is_saving => return Err(IN_PROGRESS),
         [_] => {}
         [_, schedule] if arg::is(schedule, "schedule") => {}
         _ => return Err(text::SYNTAX),
     }
-    begin(context)?;
-    Ok(Reply::status("Background saving started"))
+    context.shared.save_queue.request(context.shared.handle.clone());
+    Ok(Reply::status(if is_saving { "Background saving scheduled" } else { "Background saving started" }))
 }
 
 /// `BGREWRITEAOF`
-pub(super) fn rewrite_log(context: &Context<'_>) -> Outcome<Reply> {
-    begin(context)?;
-    Ok(Reply::status("Background append only file rewriting started"))
-}
-
-fn begin(context: &Context<'_>) -> Outcome<()> {
-    if Saves::now(context.shared).making.is_some() {
-        return Err(IN_PROGRESS);
-    }
-    let handle = context.shared.handle.clone();
-    raft::spawn(async move {
-        if !handle.save().await {
-            tracing::warn!("the snapshot that a client requested was not created");
-        }
-    });
-    Ok(())
+pub(super) fn rewrite_log(context: &Context<'_>) -> Reply {
+    let is_saving = Saves::now(context.shared).making.is_some();
+    context.shared.save_queue.request(context.shared.handle.clone());
+    Reply::status(if is_saving {
+        "Background append only file rewriting scheduled"
+    } else {
+        "Background append only file rewriting started"
+    })
 }

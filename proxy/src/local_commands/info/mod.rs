@@ -125,11 +125,15 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         }
         "stats" => stats::write(shared, text),
         "replicas" => replicas(shared, text),
-        "replication" => {
-            server::replication(shared, text);
-            sources::write(shared, text).await;
-        }
+        "replication" => server::replication(shared, text).await,
         "cpu" => server::cpu(text),
+        "modules" => {
+            for (name, version, _) in super::modules::MODULES {
+                let module =
+                    format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]");
+                lines(text, &[("module", &module)]);
+            }
+        }
         "commandstats" => stats::commands(shared, text),
         "errorstats" => stats::errors(shared, text),
         "latencystats" => stats::latencies(shared, text),

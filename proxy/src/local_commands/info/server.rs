@@ -5,8 +5,10 @@ use nix::sys::resource::{Usage, UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 
 use super::lines;
+use super::sources;
 use crate::local_commands::diagnostics::role;
 use crate::local_commands::handshake::REDIS_VERSION;
+use crate::local_commands::sentinel::RedisRole;
 use crate::shared::Shared;
 
 /// The mask of Redis's LRU clock, which counts seconds in 24 bits.
@@ -74,28 +76,43 @@ pub(super) fn clients(shared: &Shared, text: &mut String) {
     );
 }
 
-/// A node with a majority accepts writes, so it appears as a master without replicas. The offset is its applied index,
-/// and the backlog fields describe the Raft log.
-pub(super) fn replication(shared: &Shared, text: &mut String) {
+/// The offset is the applied index, and the backlog fields describe the Raft log.
+pub(super) async fn replication(shared: &Shared, text: &mut String) {
     let status = shared.handle.status();
     let kept = status.last_log.saturating_sub(status.purged);
-    if shared.handle.proxies().has_majority() {
-        lines(text, &[("role", &"master")]);
-    } else {
-        lines(
+    let (role, followed) = (RedisRole::of(shared), sources::state(shared).await);
+    lines(text, &[("role", &if matches!(role, RedisRole::Master(_)) { "master" } else { "slave" })]);
+    match (&role, &followed) {
+        (RedisRole::Replica(None), _) => {
+            lines(text, &[("master_host", &"?"), ("master_port", &0), ("master_link_status", &"down")])
+        }
+        (_, Some(followed)) => sources::write_link(followed, text),
+        (RedisRole::Replica(Some(leader)), None) => lines(
             text,
             &[
-                ("role", &"slave"),
-                ("master_host", &"?"),
-                ("master_port", &0),
-                ("master_link_status", &"down"),
+                ("master_host", &leader.host),
+                ("master_port", &leader.port),
+                ("master_link_status", &"up"),
+                ("master_sync_in_progress", &0),
+                ("slave_repl_offset", &status.applied),
+                ("slave_priority", &100),
+                ("slave_read_only", &0),
             ],
+        ),
+        (RedisRole::Master(_), None) => {}
+    }
+    let replicas = if let RedisRole::Master(replicas) = role { replicas } else { Vec::new() };
+    lines(text, &[("connected_slaves", &replicas.len())]);
+    for (index, node) in replicas.iter().enumerate() {
+        let line = format!(
+            "ip={},port={},state=online,offset={},lag=0",
+            node.place.host, node.place.port, node.applied
         );
+        lines(text, &[(&format!("slave{index}"), &line)]);
     }
     lines(
         text,
         &[
-            ("connected_slaves", &0),
             ("master_failover_state", &"no-failover"),
             ("master_replid", &role::replication_id(shared)),
             ("master_replid2", &"0000000000000000000000000000000000000000"),
@@ -107,6 +124,9 @@ pub(super) fn replication(shared: &Shared, text: &mut String) {
             ("repl_backlog_histlen", &kept),
         ],
     );
+    if let Some(followed) = followed {
+        sources::write(&followed.sources, text);
+    }
 }
 
 pub(super) fn cpu(text: &mut String) {

@@ -6,7 +6,7 @@ use adapter::command::follow::{self, Link, Phase, Source, State};
 use super::lines;
 use crate::shared::Shared;
 
-async fn state(shared: &Shared) -> Option<State> {
+pub(super) async fn state(shared: &Shared) -> Option<State> {
     follow::read(shared.handle.adapter()).await.ok().flatten()
 }
 
@@ -15,10 +15,9 @@ pub(super) async fn is_loading(shared: &Shared) -> bool {
     state(shared).await.is_some_and(|state| state.is_partial)
 }
 
-pub(super) async fn write(shared: &Shared, text: &mut String) {
-    let Some(State { sources, is_partial, .. }) = state(shared).await else { return };
-    // A node without a majority has written these names already.
-    if let Some(first) = sources.first().filter(|_| shared.handle.proxies().has_majority()) {
+/// The link to the first source, under the names that a Redis replica uses.
+pub(super) fn write_link(State { sources, is_partial, .. }: &State, text: &mut String) {
+    if let Some(first) = sources.first() {
         let is_up = !is_partial && sources.iter().all(|source| source.link == Link::Up);
         lines(
             text,
@@ -26,12 +25,15 @@ pub(super) async fn write(shared: &Shared, text: &mut String) {
                 ("master_host", &first.host),
                 ("master_port", &first.port),
                 ("master_link_status", &if is_up { "up" } else { "down" }),
-                ("master_sync_in_progress", &u8::from(is_partial)),
+                ("master_sync_in_progress", &u8::from(*is_partial)),
                 ("slave_repl_offset", &first.offset().unwrap_or(0)),
                 ("slave_read_only", &1),
             ],
         );
     }
+}
+
+pub(super) fn write(sources: &[Source], text: &mut String) {
     lines(text, &[("sources", &sources.len())]);
     for (index, source) in sources.iter().enumerate() {
         let Source { host, port, replication_id, .. } = source;

@@ -17,6 +17,8 @@ use crate::shared::Shared;
 
 /// How often members are checked for changes other than a new leader.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The same until a master is known. The first leader's address is recorded shortly after its election.
+const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long events are held back. Clients whose query waited for the election reconnect meanwhile: ioredis gives up for
 /// good if a switch is announced while it asks for the master.
@@ -55,6 +57,11 @@ impl Sentinel {
 }
 
 impl State {
+    fn next_check(&self) -> Duration {
+        let interval = if self.announced.is_some() { INTERVAL } else { INITIAL_INTERVAL };
+        self.pending.first().map_or(interval, |event| DELAY.saturating_sub(event.at.elapsed()))
+    }
+
     fn address(&self, peer: &ClusterNode, of_listener: bool) -> Option<HostPort> {
         if !of_listener {
             return Some(peer.place.clone());
@@ -69,11 +76,10 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut leader = shared.handle.proxies().leader();
     let announcing = async {
         loop {
-            if collect(&shared) {
-                sleep(DELAY).await;
-                publish(&shared);
-            }
-            let _ = timeout(INTERVAL, leader.changed()).await;
+            collect(&shared);
+            publish(&shared, DELAY);
+            let wait = shared.sentinel.lock().next_check();
+            let _ = timeout(wait, leader.changed()).await;
         }
     };
     let discovering = async {
@@ -94,11 +100,11 @@ async fn discover(shared: &Shared, peer: NodeId) {
 /// Publishes all changes without delay, before the node shuts down.
 pub(crate) fn announce(shared: &Shared) {
     collect(shared);
-    publish(shared);
+    publish(shared, Duration::ZERO);
 }
 
-/// Queues events for what has changed since the last call. Returns whether any are queued.
-fn collect(shared: &Shared) -> bool {
+/// Queues events for what has changed since the last call.
+pub(super) fn collect(shared: &Shared) {
     let listen = &shared.config.load().listen;
     let mut state = shared.sentinel.lock();
     let (now, at) = (Topology::now(shared, listen.resp), Instant::now());
@@ -116,11 +122,13 @@ fn collect(shared: &Shared) -> bool {
             }
         }
     }
-    !state.pending.is_empty()
 }
 
-fn publish(shared: &Shared) {
-    for Event { at, of_listener, channel, message } in shared.sentinel.lock().pending.drain(..) {
+/// Publishes the events that are at least `min_age` old.
+fn publish(shared: &Shared, min_age: Duration) {
+    let pending = &mut shared.sentinel.lock().pending;
+    let due = pending.iter().take_while(|event| event.at.elapsed() >= min_age).count();
+    for Event { at, of_listener, channel, message } in pending.drain(..due) {
         let table = if of_listener { &shared.pubsub.of_sentinel } else { &shared.pubsub.here };
         // An application that subscribes to everything on the RESP port does not expect these.
         let is_for = |client: &Client, pattern: Option<&Bytes>| {

@@ -19,6 +19,7 @@ use super::redis_cluster::map::{self, ClusterNode, HostPort};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 pub(crate) use events::{Sentinel, announce, watch};
+pub(super) use topology::RedisRole;
 use topology::Topology;
 
 const NO_SUCH_MASTER: Stop = Stop::text("ERR No such master with that name");
@@ -115,6 +116,8 @@ async fn confirmed(context: &Context<'_>) -> Topology {
         () = handle.proxies().majority_lost() => false,
         barrier = handle.read_barrier(Consistency::Linearizable, 0) => barrier.is_ok(),
     };
+    // A client that is told of a master must also be told of its replacement, however soon that follows.
+    events::collect(context.shared);
     let topology = topology(context);
     Topology { leader: topology.leader.filter(|_| is_confirmed), ..topology }
 }

@@ -6,7 +6,7 @@ use raft::proxies::LeaderPlace;
 use raft::status::MemberStatus;
 use raft::types::NodeId;
 
-use crate::local_commands::redis_cluster::map::{ClusterNode, entry};
+use crate::local_commands::redis_cluster::map::{ClusterNode, HostPort, entry};
 use crate::shared::Shared;
 
 /// The members and the leader, from this node's local state.
@@ -19,6 +19,35 @@ pub(super) struct Topology {
     pub(super) leader: Option<NodeId>,
     /// The members whose addresses are known.
     pub(super) nodes: Vec<ClusterNode>,
+    pub(super) has_majority: bool,
+    /// `listen.followers_as_replicas`
+    pub(super) shows_replicas: bool,
+}
+
+/// The role that `ROLE`, `INFO` and `HELLO` report. It comes from the same topology as the replies of `SENTINEL`.
+pub(in crate::local_commands) enum RedisRole {
+    /// With the replicas that are up.
+    Master(Vec<ClusterNode>),
+    /// With its master, unless the link is down.
+    Replica(Option<HostPort>),
+}
+
+impl RedisRole {
+    pub(in crate::local_commands) fn of(shared: &Shared) -> Self {
+        let topology = Topology::now(shared, shared.config.load().listen.resp);
+        if !topology.has_majority {
+            Self::Replica(None)
+        } else if topology.shows_replicas && topology.leader != Some(topology.me) {
+            Self::Replica(topology.master().map(|master| master.place.clone()))
+        } else {
+            let applied = shared.handle.status().applied;
+            let with_offset = |node: &ClusterNode| ClusterNode {
+                applied: shared.handle.matched_index(node.id).unwrap_or(0).min(applied),
+                ..node.clone()
+            };
+            Self::Master(topology.replicas().filter(|node| node.is_up).map(with_offset).collect())
+        }
+    }
 }
 
 impl Topology {
@@ -43,7 +72,8 @@ impl Topology {
             LeaderPlace::Member(leader) => Some(leader),
             LeaderPlace::Nowhere => None,
         };
-        let leader = leader.filter(|_| handle.proxies().has_majority());
+        let has_majority = handle.proxies().has_majority();
+        let leader = leader.filter(|_| has_majority);
         let node = |member: &MemberStatus| {
             let is_down = health.members.iter().any(|other| other.id == member.id && other.state.is_down());
             ClusterNode {
@@ -53,7 +83,8 @@ impl Topology {
         };
         let nodes = members.iter().map(node).filter(|node| node.place.port != 0).collect();
         let quorum = members.iter().filter(|member| member.voter).count() / 2 + 1;
-        Self { me: status.id, term: known.term, quorum, leader, nodes }
+        let shows_replicas = shared.is_clustered() && shared.config.load().listen.followers_as_replicas;
+        Self { me: status.id, term: known.term, quorum, leader, nodes, has_majority, shows_replicas }
     }
 
     pub(super) fn node(&self, id: NodeId) -> Option<&ClusterNode> {
@@ -65,7 +96,7 @@ impl Topology {
     }
 
     pub(super) fn replicas(&self) -> impl Iterator<Item = &ClusterNode> {
-        self.nodes.iter().filter(|node| Some(node.id) != self.leader)
+        self.nodes.iter().filter(|node| self.shows_replicas && Some(node.id) != self.leader)
     }
 
     pub(super) fn peers(&self) -> impl Iterator<Item = &ClusterNode> {

@@ -17,4 +17,4 @@ mod value;
 pub(crate) use connection::{Connection, Login};
 pub(crate) use pipeline::{Pipeline, put_argument};
 pub(crate) use reconnect::{Endpoints, Reconnecting, RetryError};
-pub(crate) use value::{Value, closed, read_line};
+pub(crate) use value::{Value, closed, read_line, read_value};

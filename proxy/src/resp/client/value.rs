@@ -55,7 +55,7 @@ pub(crate) fn read_line(input: &mut impl BufRead) -> io::Result<String> {
     Ok(String::from_utf8_lossy(line).into_owned())
 }
 
-pub(super) fn read_value(input: &mut impl BufRead, depth: usize) -> io::Result<Value> {
+pub(crate) fn read_value(input: &mut impl BufRead, depth: usize) -> io::Result<Value> {
     let line = read_line(input)?;
     let (kind, rest) = line.split_at_checked(1).ok_or_else(not_resp)?;
     let length = || rest.parse::<u64>().map_err(|_| not_resp());

@@ -341,3 +341,12 @@ impl Client {
         assert!(matches!(read, Ok(0) | Err(_)), "{read:?}");
     }
 }
+
+/// The module list in the reply to `HELLO`. Each entry starts with `header`, which depends on the protocol.
+pub(crate) fn modules(header: &str) -> String {
+    let entries = [("ReJSON", 20803), ("bf", 20802), ("vectorset", 1)].map(|(name, version)| {
+        let name = format!("$4\r\nname\r\n${}\r\n{name}\r\n", name.len());
+        format!("{header}\r\n{name}$3\r\nver\r\n:{version}\r\n$4\r\npath\r\n$0\r\n\r\n$4\r\nargs\r\n*0\r\n")
+    });
+    format!("*3\r\n{}", entries.concat())
+}

@@ -54,6 +54,12 @@ impl FrameSlot {
         None
     }
 
+    /// Whether there is a usable connection with room for another request.
+    pub(crate) fn has_room(&self) -> bool {
+        let State::Open(frames) = &*self.lock() else { return false };
+        frames.answers.is_usable() && frames.answers.lock().askers.len() < MAX_IN_FLIGHT
+    }
+
     /// Whether a connection should be upgraded now. If so, the caller must perform the upgrade.
     pub(crate) fn wants_connection(&self) -> bool {
         let mut state = self.lock();

@@ -97,7 +97,7 @@ pub(in crate::node) fn is_retired(data_dir: &Path) -> bool {
     data_dir.join(REMOVED).exists()
 }
 
-/// Discards the removed member's data, once a cluster has admitted this node. A Kiwi is emptied by its adapter.
+/// Discards the removed member's data, once a cluster has admitted this node. An adapter empties its own server.
 pub(in crate::node) async fn discard(data_dir: &Path, adapter: &dyn Adapter) -> Result<(), StartError> {
     let emptied = async {
         let (nothing, _) = SnapshotWriter::new(Vec::new(), &Header::default())?.finish()?;

@@ -134,6 +134,10 @@ impl AdminService for NodeLifecycle {
         self.member.get().map_or_else(Vec::new, |member| member.roster())
     }
 
+    fn matched_index(&self, member: NodeId) -> Option<u64> {
+        self.member.get()?.matched_index(member)
+    }
+
     fn step_down(&self) -> Boxed<'_, ()> {
         match self.member.get() {
             Some(member) => member.step_down(),

@@ -148,7 +148,7 @@ impl Announcer {
         }
         for address in [&place.raft, &place.resp] {
             let is_unknown = address.is_empty() && *address == place.resp;
-            if address.len() > MAX_ADDRESS_BYTES || !(is_unknown || conf::value::host_port(address).is_ok()) {
+            if !is_unknown && !is_valid(address) {
                 return Announced::Refused(format!("{address:?} is not a valid address"));
             }
         }
@@ -160,5 +160,20 @@ impl Announcer {
             Ok(()) => Announced::Committed,
             Err(error) => Announced::Refused(error.to_string()),
         }
+    }
+}
+
+fn is_valid(address: &str) -> bool {
+    address.len() <= MAX_ADDRESS_BYTES && conf::value::host_port(address).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_host_name_fits_with_any_port() {
+        let fits = |len| is_valid(&format!("[{}]:65535", "a".repeat(len)));
+        assert_eq!([254, 255, 256].map(fits), [true, true, false]);
     }
 }

@@ -26,8 +26,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// After each slice, the pass rests this many times as long as the members took to read it.
 const REST: u32 = 9;
-/// The maximum number of entries by which a slice is scheduled ahead of the log.
-const MAX_MARGIN: u64 = 8192;
+/// The number of entries by which each attempt schedules a slice ahead of the log.
+const MARGINS: [u64; 7] = [0, 8, 32, 128, 512, 2048, 8192];
 /// How long to wait for client writes to reach a slice's index before padding the log with no-op entries.
 const PADDING_AFTER: Duration = Duration::from_millis(20);
 
@@ -96,8 +96,8 @@ impl Coordinator {
 
     /// Schedules a slice at an index that no member has applied past. Returns the members that will read it.
     async fn schedule(&self, pass: u64, mut members: Vec<NodeId>, from: SliceStart) -> Option<Vec<NodeId>> {
-        let (mut passed, mut margin) = (0, 0);
-        while margin <= MAX_MARGIN {
+        let mut passed = 0;
+        for margin in MARGINS {
             let index = self.replica.log.last_log_id()?.index.max(passed) + margin;
             let answers: BTreeMap<NodeId, Option<u64>> =
                 self.step(pass, &members, Step::Read { from, index }).await;
@@ -105,7 +105,7 @@ impl Coordinator {
             let Some(applied) = answers.into_values().flatten().max() else {
                 return self.pad_log(index).await.map(|()| members);
             };
-            (passed, margin) = (applied, (margin * 4).max(8));
+            passed = applied;
         }
         None
     }

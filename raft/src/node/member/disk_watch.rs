@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::replica::Replica;
-use crate::disk_space::{INTERVAL, Room};
+use crate::disk_space::{INTERVAL, Room, STUCK};
 use crate::election::majority::is_quorum;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
-use crate::state_machine::SnapshotStore;
+use crate::proposer::Route;
+use crate::state_machine::{Footprint, SnapshotStore};
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 
@@ -40,8 +41,8 @@ impl DiskWatch {
                     self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
             }
             let own = space.room();
-            let is_refusing = (own != Room::Enough || is_peer_full) && self.lacks_majority(own).await;
-            space.set_for_clients(if is_refusing { own.max(Room::ForDeletions) } else { Room::Enough });
+            let is_any_full = own != Room::Enough || is_peer_full;
+            space.set_for_clients(if is_any_full { self.room_for_clients(own).await } else { Room::Enough });
             if may_reclaim {
                 self.reclaim().await;
             }
@@ -49,24 +50,54 @@ impl DiskWatch {
         }
     }
 
-    /// Whether a majority would need a node whose disk is full.
-    async fn lacks_majority(&self, own: Room) -> bool {
+    /// Restricts writes if a majority would need a node whose disk is full.
+    async fn room_for_clients(&self, own: Room) -> Room {
         let reports = self.replica.leadership.reports(ANSWER_TIMEOUT).await;
         let with_room = reports.iter().filter(|(_, report)| !Kind::DiskFull.is_among(&report.status.alarms));
         let with_room: Vec<NodeId> =
             with_room.map(|(id, _)| *id).chain((own == Room::Enough).then_some(self.replica.id)).collect();
         let is_any_full = with_room.len() <= reports.len();
-        is_any_full && !is_quorum(&self.replica.leadership.voters(), &with_room)
+        if !is_any_full || is_quorum(&self.replica.leadership.voters(), &with_room) {
+            return Room::Enough;
+        }
+        let (route, stuck) = (self.replica.leadership.route(), Kind::DiskFull.alarm(STUCK));
+        let (stuck, writing): (Vec<_>, Vec<_>) =
+            reports.iter().partition(|(_, report)| report.status.alarms.contains(&stuck));
+        let writing: Vec<NodeId> = writing.iter().map(|(id, _)| **id).chain([self.replica.id]).collect();
+        let has_quorum = is_quorum(&self.replica.leadership.voters(), &writing);
+        let is_needed_node_stuck = stuck.iter().any(|(id, _)| !has_quorum || route == Route::To(**id));
+        if is_needed_node_stuck { Room::Exhausted } else { own.max(Room::ForDeletions) }
     }
 
     /// Takes a snapshot, so that the log can be purged and compacted files can be deleted.
     async fn reclaim(&self) {
         let (keeper, progress) = (self.keeper.clone(), *self.replica.progress.borrow());
         let Ok(footprint) = spawn_blocking(move || keeper.footprint()).await else { return };
-        let is_pinning = footprint.next_is_checkpoint && footprint.newest.exclusive > MAX_PINNED_BYTES;
-        if progress.applied > progress.snapshot || is_pinning {
+        if progress.applied > progress.snapshot || is_pinning(footprint) {
             // An error means that the node is stopping.
             let _ = self.replica.raft.trigger().snapshot().await;
+        }
+    }
+}
+
+/// Whether a new snapshot would free the files that only the current one keeps.
+const fn is_pinning(footprint: Footprint) -> bool {
+    footprint.next_is_checkpoint && footprint.newest.exclusive > MAX_PINNED_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_checkpoint_above_the_limit_is_renewed() {
+        for next_is_checkpoint in [false, true] {
+            let mut footprint = Footprint { next_is_checkpoint, ..Footprint::default() };
+            let renewed = [MAX_PINNED_BYTES - 1, MAX_PINNED_BYTES, MAX_PINNED_BYTES + 1].map(|bytes| {
+                footprint.newest.exclusive = bytes;
+                is_pinning(footprint)
+            });
+            assert_eq!(renewed, [false, false, next_is_checkpoint]);
         }
     }
 }

@@ -18,6 +18,7 @@
 //! | [`report`] | the status of this member and of the others |
 //! | [`cluster_map`] | the leader and the reachable members, for clients |
 //! | [`cluster_access`] | the storage's view of the cluster |
+//! | [`pacing`] | gives the proposer the network's round-trip times |
 //! | [`prefetch`] | fetches a write's values on all members before it is proposed |
 //! | [`metrics`] | publishes metrics |
 //! | [`saving`] | takes a snapshot on request |
@@ -45,6 +46,7 @@ mod inbound;
 mod introduction;
 mod majority;
 mod metrics;
+mod pacing;
 mod prefetch;
 mod refusal;
 mod rejoining;

@@ -43,17 +43,20 @@ enum Damage {
     Log(String),
 }
 
+/// Returns a function that counts the bytes read, and calls `pause` after each step.
+fn throttle(mut pause: impl FnMut(Duration)) -> impl FnMut(usize) {
+    let mut read = 0;
+    move |bytes| {
+        read += bytes;
+        if read >= STEP_BYTES {
+            pause(Duration::from_secs_f64(std::mem::take(&mut read) as f64 / BYTES_PER_SECOND));
+        }
+    }
+}
+
 /// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
 fn scrub(keeper: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
-    let mut unpaid = 0;
-    let mut pace = |bytes| {
-        unpaid += bytes;
-        if unpaid >= STEP_BYTES {
-            std::thread::sleep(Duration::from_secs_f64(
-                std::mem::take(&mut unpaid) as f64 / BYTES_PER_SECOND,
-            ));
-        }
-    };
+    let mut pace = throttle(std::thread::sleep);
     let snapshot =
         keeper.verify_snapshot(&mut pace).map(|error| Damage::Snapshot(format!("the snapshot: {error}")));
     if !all && snapshot.is_none() {
@@ -150,5 +153,20 @@ impl Scrubber {
         failure::fail(format!(
             "this node's files are corrupt; start it again to rebuild it from its peers: {detail}"
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rate_holds_for_reads_around_the_step_size() {
+        for (bytes, count) in [(STEP_BYTES - 1, 16), (STEP_BYTES, 32), (STEP_BYTES + 1, 32)] {
+            let mut pauses = Vec::new();
+            [bytes; 32].into_iter().for_each(throttle(|pause| pauses.push(pause.as_secs_f64())));
+            assert_eq!(pauses.len(), count);
+            assert!((pauses.iter().sum::<f64>() - 1.0).abs() < 0.001);
+        }
     }
 }

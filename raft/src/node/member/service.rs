@@ -113,6 +113,10 @@ impl AdminService for Member {
         self.reporter.known_members()
     }
 
+    fn matched_index(&self, member: NodeId) -> Option<u64> {
+        self.replica.raft.metrics().borrow().replication.as_ref()?.get(&member)?.map(|matched| matched.index)
+    }
+
     fn step_down(&self) -> Boxed<'_, ()> {
         Box::pin(self.resignation.resign())
     }

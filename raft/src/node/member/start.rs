@@ -47,7 +47,7 @@ impl Member {
         let config = &ClusterConfig::clone(&live.load());
         let credentials = Credentials::of(&live, id, &cluster_id)?;
         let peers = Peers::new(credentials.clone(), how.places());
-        let elections = Elections::new((config.raft.election_timeout_min, config.raft.election_timeout_max));
+        let elections = Elections::configured(&config.raft);
         let server = Server::new(credentials, MAX_BODY_BYTES, Arc::clone(&elections));
         let listening_at = listener.local_addr().ok();
         let serving = spawn(Arc::clone(&server).run(listener));
@@ -75,7 +75,7 @@ impl Member {
 
         let (history, effects, quarantine) =
             (state_machine.history(), state_machine.effects(), state_machine.quarantine());
-        let raft_config = Arc::new(openraft_config(config, &cluster_id)?);
+        let raft_config = Arc::new(openraft_config(config, &cluster_id, elections.promise())?);
         let interval = config.raft.heartbeat_interval;
         let lease = Arc::new(Lease::new(id, &config.raft));
         let (votes, watermark) = (Arc::clone(&elections), state_machine.watermark());
@@ -86,7 +86,8 @@ impl Member {
             votes,
             Arc::clone(&lease),
             (Arc::clone(&watermark), Arc::clone(&commits), Arc::clone(log.durable())),
-        );
+        )
+        .with_pipelining(log.reader(), config.raft.pipeline_threshold);
         let (matched, contact) = (network.matched(), network.contact());
         let failed_snapshots = network.failed_snapshots();
         let raft = Raft::new(id, raft_config, network, log.clone(), state_machine)
@@ -169,14 +170,19 @@ impl Member {
     }
 }
 
-fn openraft_config(config: &ClusterConfig, cluster_id: &str) -> Result<openraft::Config, StartError> {
+fn openraft_config(
+    config: &ClusterConfig,
+    cluster_id: &str,
+    promise: Duration,
+) -> Result<openraft::Config, StartError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = &config.raft;
     let built = openraft::Config {
         cluster_name: cluster_id.to_owned(),
         heartbeat_interval: millis(raft.heartbeat_interval),
-        election_timeout_min: millis(raft.election_timeout_min),
-        election_timeout_max: millis(raft.election_timeout_max),
+        // Without openraft's timer, these are the timeout of a vote request and the leader lease, which must be longer.
+        election_timeout_min: millis(raft.election_timeout_min).min(millis(promise) - 1),
+        election_timeout_max: millis(promise),
         snapshot_policy: SnapshotPolicy::Never,
         // `campaign` starts elections.
         enable_elect: false,

@@ -29,7 +29,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 const HUNG_WRITE: Duration = Duration::from_secs(5);
 /// A leader hands over when its storage has been unusable at this many checks in a row.
 const UNUSABLE_CHECKS: u32 = 2;
-/// Any node raises an alarm after this many consecutive checks with an unusable storage. A Kiwi that starts together
+/// Any node raises an alarm after this many consecutive checks with an unusable storage. A server that starts together
 /// with its node is ready sooner.
 const DOWN_CHECKS: u32 = 6;
 /// A leader's links are slow if a majority takes longer than a heartbeat interval to answer this many probes in a row.
@@ -39,6 +39,24 @@ const LINK_PROBES: u32 = 4;
 const RECENT_HEARTBEATS: u32 = 2;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
+
+/// The number of consecutive checks that found the storage unusable.
+#[derive(Default)]
+struct Outage(u32);
+
+impl Outage {
+    const fn record(&mut self, is_usable: bool) {
+        self.0 = if is_usable { 0 } else { self.0 + 1 };
+    }
+
+    const fn needs_handover(&self) -> bool {
+        self.0 >= UNUSABLE_CHECKS
+    }
+
+    const fn needs_alarm(&self) -> bool {
+        self.0 >= DOWN_CHECKS
+    }
+}
 
 /// Checks this member's disk, storage and links periodically.
 pub(super) struct Watchdog {
@@ -52,22 +70,20 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     pub(super) async fn run(self) {
-        let (mut wait, mut unusable, mut are_links_suspect) = (None, 0, false);
+        let (mut wait, mut outage, mut are_links_suspect) = (None, Outage::default(), false);
         loop {
             sleep(INTERVAL).await;
             let applied = applied_index(&self.replica.progress.borrow());
             let committed = self.replica.log.committed().map_or(0, |committed| committed.index);
             wait = Wait::next(wait, applied, committed, INTERVAL);
             let storage = self.replica.adapter.health();
-            unusable = if storage.ok { 0 } else { unusable + 1 };
+            outage.record(storage.ok);
             // A quarantine has its own alarm, and is not transient.
             let is_quarantined = self.replica.quarantine.is_active();
-            self.alarms.set(
-                Kind::StorageDown,
-                (unusable >= DOWN_CHECKS && !is_quarantined).then_some(storage.detail),
-            );
+            self.alarms
+                .set(Kind::StorageDown, (outage.needs_alarm() && !is_quarantined).then_some(storage.detail));
             let leads = self.replica.leadership.route() == Route::Here;
-            self.check_fitness(wait, applied, leads && (is_quarantined || unusable >= UNUSABLE_CHECKS)).await;
+            self.check_fitness(wait, applied, leads && (is_quarantined || outage.needs_handover())).await;
             if let Some(reason) = self.replica.log.space().alarm().filter(|_| leads) {
                 self.yield_to_fit(reason).await;
             }
@@ -164,4 +180,26 @@ impl Watchdog {
 
 fn select(reports: &Reports, is_wanted: impl Fn(&StatusReport) -> bool) -> Vec<NodeId> {
     reports.iter().filter(|(_, report)| is_wanted(report)).map(|(id, _)| *id).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_causes_a_handover_and_then_an_alarm_unless_it_ends() {
+        let mut outage = Outage::default();
+        for (checks, handover, alarm) in [
+            (7, true, true),
+            (6, true, true),
+            (5, true, false),
+            (3, true, false),
+            (2, true, false),
+            (1, false, false),
+        ] {
+            outage.record(true);
+            (0..checks).for_each(|_| outage.record(false));
+            assert_eq!((outage.needs_handover(), outage.needs_alarm()), (handover, alarm), "{checks}");
+        }
+    }
 }

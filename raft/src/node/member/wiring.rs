@@ -29,7 +29,7 @@ use super::responder::Responder;
 use super::scrub::Scrubber;
 use super::timekeeper::Timekeeper;
 use super::watchdog::Watchdog;
-use super::{Member, spawn};
+use super::{Member, pacing, spawn};
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::checkpoint::Checkpointer;
@@ -383,6 +383,11 @@ impl Member {
             spawn(offset),
             spawn(upkeep::watch_sources(Arc::clone(&self.replica.adapter), Arc::clone(&self.alarms))),
             spawn(follow),
+            spawn(pacing::run(
+                Arc::clone(&self.replica),
+                Arc::clone(&self.health),
+                Arc::clone(&self.proposer),
+            )),
             spawn(Arc::clone(&self.campaign).run()),
             spawn(Arc::clone(&self.manager).run()),
             spawn(upkeep::exit_on_core_failure(

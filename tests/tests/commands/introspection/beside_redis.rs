@@ -193,7 +193,6 @@ const SAME: &[&str] = &[
     "DEBUG PROTOCOL true",
     "DEBUG PROTOCOL false",
     "DEBUG PROTOCOL x",
-    "MODULE LIST",
     "MODULE x",
     "FAILOVER",
     "FAILOVER ABORT",

@@ -31,7 +31,12 @@ fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
     let ids: Vec<_> = clients.iter_mut().map(|client| info(client, "master_replid")).collect();
     assert!(ids[0].len() == 40 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
     for client in &mut clients {
-        assert!(client.ask("ROLE").starts_with(r#"["master", :"#));
+        let leads = client.ask("INFO raft").contains("role:leader");
+        assert!(client.ask("ROLE").starts_with(if leads {
+            r#"["master", :"#
+        } else {
+            r#"["slave", "127.0.0.1""#
+        }));
         assert_eq!(info(client, "raft_dbid"), info(client, "raft_cluster_id"));
         assert_eq!(info(client, "raft_current_index"), info(client, "raft_last_log_index"));
     }

@@ -4,6 +4,9 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use tests::ask::wait_for;
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+use tests::raw::Client;
 use tests::solo::Solo;
 
 use super::{info, number, of_command};
@@ -63,6 +66,23 @@ fn changes_are_counted_until_they_are_saved_and_expired_keys_too() {
     let saved: u64 = client.ask("LASTSAVE").trim_start_matches(':').parse().unwrap();
     assert_eq!(saved, number(&mut client, "rdb_last_save_time"));
     assert!(client.ask("BGSAVE").starts_with("+Background saving started"));
+}
+
+#[test]
+fn a_save_during_a_snapshot_is_scheduled_and_covers_the_latest_write() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
+    let mut client = Client::connect(cluster.nodes[0].port);
+    for command in ["BGSAVE SCHEDULE", "BGREWRITEAOF"] {
+        let mut written = 0;
+        wait_for("a request during a snapshot", || {
+            client.ask("INCR n");
+            written = cluster.status(0).unwrap().applied;
+            let replies = [(); 200].map(|()| client.ask(command));
+            assert!(replies.iter().all(|reply| reply.starts_with("+Background")), "{replies:?}");
+            replies.iter().any(|reply| reply.ends_with("scheduled"))
+        });
+        wait_for("the snapshot", || cluster.status(0).unwrap().snapshot >= written);
+    }
 }
 
 #[test]

@@ -21,6 +21,15 @@ fn start(engine: Engine) -> Cluster {
     cluster
 }
 
+/// Turns tracking on after the node has applied all earlier writes. A write that is being applied when a node's first
+/// client starts tracking invalidates that client's whole cache.
+fn tracking_client(port: u16) -> StepRunner {
+    let mut talk = StepRunner::with(port);
+    talk.play("a: RAFT.READ linearizable GET k");
+    talk.play("a: CLIENT TRACKING ON");
+    talk
+}
+
 #[test]
 fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
     engine::on_each(|engine| {
@@ -31,8 +40,7 @@ fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
             ask(&mut cluster.connect(leader), "ACL SETUSER reader on >pw ~* +@read +@scripting").unwrap();
         for (reader, writer) in [(follower, leader), (follower, other), (leader, follower)] {
             let mut writer = cluster.connect(writer);
-            let mut talk = StepRunner::with(cluster.nodes[reader].port);
-            talk.play("a: CLIENT TRACKING ON");
+            let mut talk = tracking_client(cluster.nodes[reader].port);
             for read in [
                 "GET k",
                 "RAFT.READ eventual GET k",
@@ -207,8 +215,7 @@ fn installing_a_snapshot_invalidates_all_keys() {
         let away = (leader + 1) % 3;
         let mut writer = cluster.connect(leader);
         let () = ask(&mut writer, "SET k before").unwrap();
-        let mut talk = StepRunner::with(cluster.nodes[away].port);
-        talk.play("a: CLIENT TRACKING ON");
+        let mut talk = tracking_client(cluster.nodes[away].port);
         assert_eq!(talk.play("a: GET k"), ["[\"before\"]"]);
         cluster.isolate(away);
         let before = cluster.status(leader).unwrap().last_log;

@@ -1,7 +1,7 @@
 //! One library in one connection mode: a producer and a worker from `tests/apps/queues`.
 //!
-//! Both get `MODE`, `NODES`, `PASSWORD` and `QUEUE` in their environment. They print `sent JOB` once a job is
-//! acknowledged, `done JOB` when it runs, and `error TEXT`. A job is the Unix time in milliseconds when it was created.
+//! Both get `MODE`, `NODES`, `PASSWORD`, `QUEUE` and `JOB_RATE` in their environment. They print `sent JOB` once a job
+//! is acknowledged, `done JOB` when it runs, and `error TEXT`. A job is its creation time in Unix milliseconds.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -12,6 +12,9 @@ use std::sync::{Arc, Mutex};
 use adapter::clock::unix_ms;
 
 use super::PASSWORD;
+
+/// The default of `JOB_RATE`, in jobs per second. All applications together must not saturate a slow machine.
+const JOB_RATE: usize = 2;
 
 #[derive(Default)]
 struct Events {
@@ -51,11 +54,14 @@ impl Application {
         };
         let events = Arc::default();
         let start = |role: &str| {
-            let mut command = Command::new(interpreter);
+            // During an outage, dozens of retrying clients would starve the nodes that restart.
+            let mut command = Command::new("nice");
+            command.arg(interpreter);
             command.arg(format!("{}/apps/queues/{file}", env!("CARGO_MANIFEST_DIR")));
             command.args([&library.to_lowercase(), role]).stdout(Stdio::piped());
             command.env("MODE", mode.to_lowercase()).env("NODES", nodes.join(",")).env("PASSWORD", PASSWORD);
             command.env("QUEUE", format!("{library}-{mode}")).env("PYTHONDONTWRITEBYTECODE", "1");
+            command.env("JOB_RATE", crate::rounds("JOB_RATE", JOB_RATE).to_string());
             let child = spawn(&mut command, &events);
             (command, child)
         };

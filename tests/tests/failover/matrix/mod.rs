@@ -1,5 +1,5 @@
 //! Job queues and client libraries, in every connection mode, through every kind of fault. `make failover` prints the
-//! table of `docs/clients.md`.
+//! table of `docs/clients.md`. `ONLY_FAULTS=Kill,Pause` selects columns.
 
 mod application;
 mod site;
@@ -76,7 +76,15 @@ fn cell(rounds: &[Seen]) -> String {
     )
 }
 
+/// The faults that `ONLY_FAULTS` names, or all.
+fn selected(faults: &[Fault]) -> Vec<Fault> {
+    let Ok(only) = std::env::var("ONLY_FAULTS") else { return faults.to_vec() };
+    let find = |name: &str| faults.iter().copied().find(|fault| format!("{fault:?}") == name);
+    only.split(',').map(|name| find(name).unwrap_or_else(|| panic!("{name} is not in {faults:?}"))).collect()
+}
+
 fn run(modes: &[&str], faults: &[Fault], rounds: usize) {
+    let faults = selected(faults);
     let mut site = Site::start(modes);
     let periods: Vec<Vec<_>> =
         faults.iter().map(|fault| (0..rounds).map(|_| site.go_through(*fault)).collect()).collect();
@@ -95,7 +103,8 @@ fn run(modes: &[&str], faults: &[Fault], rounds: usize) {
                     seen.errors.iter().map(|text| format!("{library}, {mode}, {fault:?}: {text:.150}")),
                 );
                 if !is_allowed(application, *fault, &seen) {
-                    violations.push(format!("{library}, {mode}, {fault:?}: {}", cell(&[seen])));
+                    let last = seen.errors.last().cloned().unwrap_or_default();
+                    violations.push(format!("{library}, {mode}, {fault:?}: {} {last:.150}", cell(&[seen])));
                 }
             }
         }
@@ -103,7 +112,7 @@ fn run(modes: &[&str], faults: &[Fault], rounds: usize) {
     }
     println!("{jobs} jobs, {rounds} rounds of each fault");
     errors.iter().for_each(|error| eprintln!("{error}"));
-    assert!(violations.is_empty(), "{violations:#?}");
+    assert!(violations.is_empty(), "{violations:?}");
 }
 
 #[test]

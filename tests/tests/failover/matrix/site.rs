@@ -68,6 +68,7 @@ impl Site {
     /// Injects a fault and repairs it. Returns the period until every application works again.
     pub(super) fn go_through(&mut self, fault: Fault) -> Range<u64> {
         let start = unix_ms();
+        eprintln!("{fault:?} begins at {start}");
         let leader = match self.applications[0].mode {
             "URL" => self.cluster.leader_other_than(SURVIVOR),
             _ => self.cluster.leader(),
@@ -117,6 +118,8 @@ impl Site {
     /// Gives the queues time to redeliver, and compares the replicas.
     pub(super) fn finish(&mut self) {
         let period = 0..unix_ms();
+        // A job that still waits in its queue is not lost. The queues are FIFO, so this drains the period's jobs.
+        self.expect_work();
         self.supervise_until(LONGEST_FAULT, |application| application.seen(&period).lost == 0);
         self.applications.iter_mut().for_each(Application::stop);
         self.cluster.assert_equal_digests();

@@ -115,3 +115,33 @@ fn blocked_readers_get_new_idle_and_released_entries() {
     assert_eq!(received(&mut reader), ("2-0".to_owned(), Some(0)));
     reader.check(&[("XREADGROUP GROUP g c BLOCK 50 CLAIM 3600000 STREAMS s >", "null-array")]);
 }
+
+#[test]
+fn eval_ro_caches_its_script_on_every_node() {
+    tests::engine::on_each(|engine| {
+        let cluster = tests::cluster::Cluster::start(&[engine; 3]);
+        cluster.wait_for_newest_version();
+        let mut clients =
+            [1, 2].map(|step| tests::raw::Client::connect(cluster.nodes[(cluster.leader() + step) % 3].port));
+        let by_hash = format!("EVALSHA_RO {} 0", text(&clients[1].call(&[b"SCRIPT", b"LOAD", b"return(7)"])));
+        clients[1].check(&[("ACL SETUSER reader on nopass ~* +@all -@write", "+OK")]);
+        for lines in [
+            "#",
+            "RAFT.READ linearizable #",
+            "MULTI; #; EXEC",
+            "MULTI; SET a 1; #; EXEC",
+            "AUTH reader any; #",
+        ] {
+            clients[1].check(&[
+                ("SCRIPT FLUSH", "+OK"),
+                (&by_hash, "-NOSCRIPT No matching script. Please use EVAL."),
+            ]);
+            for line in lines.replace('#', "EVAL_RO return(7) 0").split("; ") {
+                assert!(!clients[0].ask(line).starts_with('-'), "{line}");
+            }
+            assert_eq!(clients.each_mut().map(|client| client.ask(&by_hash)), [":7"; 2], "{lines}");
+        }
+        cluster.settle();
+        cluster.assert_equal_digests();
+    });
+}

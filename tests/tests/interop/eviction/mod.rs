@@ -179,3 +179,27 @@ fn nothing_is_evicted_by_default_nor_for_a_flushed_database() {
     client.check(&[("DBSIZE", ":90"), ("CONFIG RESETSTAT", "+OK")]);
     client.await_info("stats", "evicted_keys:0");
 }
+
+#[test]
+fn redis_cli_finds_the_keys_that_are_hot_on_another_node() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let mut client = Client::connect(cluster.nodes[0].port);
+    client.check(&[("MSET hot 1 cold 1", "+OK")]);
+    assert!(client.ask("OBJECT FREQ hot").starts_with("-ERR An LFU maxmemory policy is not selected"));
+    client.check(&[("CONFIG SET maxmemory-policy allkeys-lfu", "+OK"), ("OBJECT FREQ cold", ":5")]);
+    assert_eq!(client.ask("OBJECT FREQ missing"), client.ask("GET missing"));
+    let port = cluster.nodes[1].port;
+    wait_for("the accesses on another node", || {
+        client.ask("MGET hot hot hot hot");
+        Client::connect(port).ask("OBJECT FREQ hot")[1..].parse().is_ok_and(|counter: u8| counter > 5)
+    });
+    let output = std::process::Command::new("redis-cli")
+        .args(["-p", &port.to_string(), "--hotkeys"])
+        .output()
+        .unwrap();
+    let report = String::from_utf8(output.stdout).unwrap();
+    let found = report.lines().filter_map(|line| Some(line.split_once("keyname: ")?.1.trim_matches('"')));
+    assert_eq!(found.collect::<Vec<_>>(), ["hot", "cold"], "{report}");
+}

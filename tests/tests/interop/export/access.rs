@@ -47,7 +47,7 @@ fn a_replica_connects_with_tls_as_a_restricted_user() {
     assert!(listed.contains("flags=S") && listed.contains("user=copier"), "{listed}");
 
     admin.check(&[("CLIENT KILL TYPE replica", ":1")]);
-    wait_for("the second synchronization", || info(port, "stats", "sync_full").parse::<u32>().unwrap() > 1);
+    wait_for("the second synchronization", || info(port, "stats", "sync_partial_ok") == "1");
     run(&mut admin, &["ACL SETUSER copier -psync"]);
     wait_for("the replica to be disconnected", || info(port, "replicas", "connected_replicas") == "0");
 }

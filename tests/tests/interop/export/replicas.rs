@@ -244,3 +244,68 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
     assert_replicated(port, &replicas);
     wait_for("the log line", || cluster.log(0).contains("the changes of one write exceed"));
 }
+
+#[test]
+fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
+    engine::on_each(|engine| {
+        let cluster = Cluster::start_with(&[engine], &[("limits.replica_backlog_bytes", "64KiB")]);
+        cluster.wait_for_newest_version();
+        let port = cluster.nodes[0].port;
+        let (mut client, replicas) =
+            (Client::connect(port), Flavor::ALL.map(|flavor| replica_of(flavor, port)));
+        catch_up(port, &replicas);
+        run(&mut client, &["SELECT 2"]);
+        for (bytes, syncs) in [(1, ["3", "3"]), (60 << 10, ["3", "6"]), (65 << 10, ["6", "6"])] {
+            signal(&replicas, Signal::SIGSTOP);
+            run(&mut client, &["RPUSH list before", "CLIENT KILL TYPE replica", "RPUSH list after"]);
+            call(&mut client, &[b"RPUSH", b"list", &vec![b'x'; bytes]]);
+            signal(&replicas, Signal::SIGCONT);
+            assert_replicated(port, &replicas);
+            assert_eq!(["sync_full", "sync_partial_ok"].map(|name| info(port, "stats", name)), syncs);
+        }
+    });
+}
+
+#[test]
+fn a_replica_does_not_resume_near_its_output_limit() {
+    let settings = [("limits.client_output", "replica 2mb 0 0"), ("limits.replica_backlog_bytes", "16MiB")];
+    let cluster = Cluster::start_with(&[Engine::Embedded], &settings);
+    cluster.wait_for_newest_version();
+    let port = cluster.nodes[0].port;
+    let (mut client, replicas) = (Client::connect(port), [replica_of(Flavor::Redis7, port)]);
+    catch_up(port, &replicas);
+    for (writes, syncs) in [(10, ["1", "1"]), (30, ["2", "1"]), (11, ["3", "1"])] {
+        signal(&replicas, Signal::SIGSTOP);
+        run(&mut client, &["CLIENT KILL TYPE replica"]);
+        for _ in 0..writes {
+            call(&mut client, &[b"SET", b"key", &vec![writes; 100_000]]);
+        }
+        signal(&replicas, Signal::SIGCONT);
+        assert_replicated(port, &replicas);
+        assert_eq!(["sync_full", "sync_partial_ok"].map(|name| info(port, "stats", name)), syncs);
+    }
+}
+
+#[test]
+fn replicas_that_drop_their_links_under_load_get_each_write_once() {
+    let cluster = node(Engine::Embedded);
+    let port = cluster.nodes[0].port;
+    let replicas = Flavor::ALL.map(|flavor| replica_of(flavor, port));
+    catch_up(port, &replicas);
+    let is_stopped = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _guard = StopGuard(&is_stopped);
+        scope.spawn(|| {
+            let mut client = Client::connect(port);
+            while !is_stopped.load(Ordering::Relaxed) {
+                run(&mut client, &["RPUSH list a b"]);
+            }
+        });
+        for _ in 0..5 {
+            replicas.iter().for_each(|replica| replica.client().check(&[("CLIENT KILL TYPE master", ":1")]));
+            catch_up(port, &replicas);
+        }
+    });
+    assert_replicated(port, &replicas);
+    assert_eq!(["sync_full", "sync_partial_ok"].map(|name| info(port, "stats", name)), ["3", "15"]);
+}

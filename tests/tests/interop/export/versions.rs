@@ -8,7 +8,7 @@ use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 use super::files::export;
-use super::{assert_holds, assert_replicated, call, node, run};
+use super::{assert_holds, call, catch_up, node, run};
 
 /// The limits of listpack headers and back lengths, of RDB lengths, and of the servers' packed encodings.
 const LENGTHS: [usize; 9] = [1, 44, 64, 125, 4096, 8192, 16_378, 16_384, 2_097_146];
@@ -42,29 +42,76 @@ fn write_values(client: &mut Client, prefix: &str) {
     }
 }
 
+/// Compares what Redis 6.2 can show of the keys of `write_values`.
+fn assert_redis_6_holds(port: u16, server: &Stock) {
+    let mut clients = [port, server.port].map(Client::connect);
+    let keys = clients[0].call(&[b"KEYS", b"*:*"]);
+    assert!(!keys.items().is_empty());
+    assert_eq!(clients[0].ask("DBSIZE"), clients[1].ask("DBSIZE"));
+    for key in keys.items().iter().map(|key| str::from_utf8(key.bytes().unwrap()).unwrap()) {
+        let reads: &[&str] = match &key[key.len() - 2..] {
+            "SE" => &["GET #"],
+            "RP" => &["LRANGE # 0 -1"],
+            "SA" => &["SMEMBERS #"],
+            "ZA" => &["ZRANGE # 0 -1 WITHSCORES"],
+            "HS" => &["HGETALL #"],
+            _ => &[
+                "XRANGE # - +",
+                "XREVRANGE # + -",
+                "XPENDING # g",
+                "EVAL return(redis.call('TTL',KEYS[1])>0) 1 #",
+            ],
+        };
+        for line in reads.iter().map(|read| read.replace('#', key)) {
+            let [ours, theirs] = clients
+                .each_mut()
+                .map(|client| client.call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
+            assert!(ours == theirs, "{line}");
+        }
+    }
+    clients[1].await_info("stats", "unexpected_error_replies:0");
+}
+
 /// `name` is a value of `--for`.
 fn check(program: &Path, name: &str, replica_options: &[&str]) {
     println!("--- on {}", program.display());
     let (cluster, directory) = (node(Engine::Embedded), tempfile::tempdir().unwrap());
     let port = cluster.nodes[0].port;
+    let is_redis_6 = name == "redis-6.2";
+    run(&mut Client::connect(port), &[&format!("CONFIG SET listen.redis_6_replicas {is_redis_6}")]);
+    let assert_equal = |server: &Stock| {
+        if is_redis_6 {
+            assert_redis_6_holds(port, server)
+        } else {
+            assert_holds(server, &contents::of(port))
+        }
+    };
     write_values(&mut Client::connect(port), "snapshot");
     export(directory.path(), &format!("--from 127.0.0.1:{port} --for {name}"));
     let start =
         |directory, options: &[&str]| Stock::start_program(program, Flavor::Redis7, directory, options);
-    assert_holds(&start(directory, &["--dbfilename", "out.rdb"]), &contents::of(port));
+    assert_equal(&start(directory, &["--dbfilename", "out.rdb"]));
     let replica = [start(
         tempfile::tempdir().unwrap(),
         &[&["--replicaof", "127.0.0.1", &port.to_string()], replica_options].concat(),
     )];
-    assert_replicated(port, &replica);
+    catch_up(port, &replica);
+    assert_equal(&replica[0]);
     run(&mut Client::connect(port), &["FLUSHALL"]);
     write_values(&mut Client::connect(port), "effects");
-    assert_replicated(port, &replica);
+    run(&mut Client::connect(port), &["COPY effects:1:XA copy:XA"]);
+    catch_up(port, &replica);
+    assert_equal(&replica[0]);
 }
 
 #[test]
 fn a_replica_that_hides_its_version_reads_every_value() {
     check(&Flavor::Redis8.program("redis-server"), "redis-8.8", &["--repl-rdb-channel", "no"]);
+}
+
+#[test]
+fn a_later_server_reads_the_format_of_redis_6() {
+    check(&Flavor::Redis7.program("redis-server"), "redis-6.2", &[]);
 }
 
 #[test]
@@ -74,7 +121,8 @@ fn every_minor_version_reads_every_value() {
     check(&Flavor::Redis7.program("redis-server"), "redis-7.0", &[]);
     for prefix in servers.split_whitespace().map(PathBuf::from) {
         let name = prefix.file_name().unwrap().to_str().unwrap();
-        let is_named = ["redis-7.4", "redis-8", "valkey-9"].iter().any(|known| name.starts_with(known));
+        let is_named =
+            ["redis-6.2", "redis-7.4", "redis-8", "valkey-9"].iter().any(|known| name.starts_with(known));
         check(
             &prefix.join(format!("bin/{}-server", name.split('-').next().unwrap())),
             if is_named { name } else { "redis-7.0" },

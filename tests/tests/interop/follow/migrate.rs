@@ -157,3 +157,60 @@ fn a_source_is_migrated_over_tls_with_a_password() {
     assert_has(&run("secret", 0), &["none differs", "writes paused for"]);
     contents::assert_equal(stock.port, solo.port);
 }
+
+#[test]
+fn keys_are_selected_mapped_and_skipped_by_either_method() {
+    for method in ["psync", "scan"] {
+        let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &["--databases", "32"]));
+        let (mut node, mut source) = (solo.client(), stock.client());
+        let run = |source: &mut _, lines: &str| {
+            data::run(source, &lines.split("; ").map(str::to_owned).collect::<Vec<_>>())
+        };
+        run(
+            &mut source,
+            "MSET app:a 1 app:tmp 1 other 1; ARSET app:array 0 x; ARSET array 0 x; SELECT 20; RPUSH app:list a",
+        );
+        assert_has(
+            &migrate(&stock, &solo, &["--replace", "--check", "--map-db", "20:0"], 1),
+            &["0 and 20 have the same target"],
+        );
+        let flags = format!(
+            "--replace --yes --writers-stopped --method {method} --match app:* --exclude *tmp --map-db 20:3"
+        );
+        let with = |more: &str, code| {
+            migrate(&stock, &solo, &format!("{flags} {more}").split(' ').collect::<Vec<_>>(), code)
+        };
+        assert_has(&with("--no-cutover", 1), &["app:array"]);
+        let output = with("--no-cutover --skip-unsupported", 0);
+        assert_has(&output, &["Skipped: key \"app:array\" of database 0 has the type array"]);
+        assert_eq!(output.matches("Skipped").count(), 1, "{output}");
+        // The stream resumes in a mapped database.
+        run(&mut source, "RPUSH app:list b");
+        if method == "psync" {
+            super::await_drained(&mut source, &mut node);
+        }
+        run(
+            &mut source,
+            "CLIENT KILL TYPE replica; RPUSH app:list c; SELECT 0; MSET app:b 2 more 2; ARSET app:array 1 y; DEL other app:a",
+        );
+        assert_has(&with("--skip-unsupported", 0), &["none differs", "Point the clients"]);
+        node.check(&[
+            ("KEYS *", r#"["app:b"]"#),
+            ("SELECT 3", "+OK"),
+            ("RPUSH app:list d", ":4"),
+            ("DBSIZE", ":1"),
+        ]);
+    }
+}
+
+#[test]
+fn buffers_get_a_warning_only_below_the_advised_sizes() {
+    let solo = Solo::start(&[]);
+    for (difference, verdict) in [(-1, "warning"), (0, "ok"), (1, "ok")] {
+        let [backlog, output] = [64 << 20, 256 << 20].map(|size| (size + difference).to_string());
+        let options =
+            ["--repl-backlog-size", &backlog, "--client-output-buffer-limit", "replica", &output, "0", "0"];
+        let report = migrate(&Stock::start(Flavor::Redis8, &options), &solo, &["--replace", "--check"], 0);
+        assert_has(&report, &[&format!("{verdict:9}backlog"), &format!("{verdict:9}output buffer")]);
+    }
+}

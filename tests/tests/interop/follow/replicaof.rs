@@ -299,7 +299,15 @@ fn a_new_leader_resumes_over_tls_with_a_password_that_is_stored_nowhere() {
         }
         assert_eq!(settled(&mut node, "EVAL return(redis.call('EXISTS','l:0')) 0"), ":1");
         assert_eq!(settled(&mut node, "ACL SETUSER reader on nopass +get"), "+OK");
-        wait_for("the role that Sentinel clients check", || node.ask("ROLE").starts_with("[\"master\""));
+        wait_for("the role that Sentinel clients check", || {
+            let leader = ports[cluster.leader()];
+            let role = if *port == leader {
+                r#"["master""#.to_owned()
+            } else {
+                format!(r#"["slave", "127.0.0.1", :{leader},"#)
+            };
+            node.ask("ROLE").starts_with(&role)
+        });
     }
     cluster.assert_equal_digests();
     assert!(!has_text(cluster.dir(), PASSWORD));

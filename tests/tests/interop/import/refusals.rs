@@ -40,8 +40,8 @@ fn a_bad_file_changes_nothing() {
     let many_databases = fs::read(save(&server)).unwrap();
     run(theirs, "DEL far; SELECT 2; ARSET numbers 0 one");
     let array = fs::read(save(&server)).unwrap();
-    // The id of the type "MBbloom--" with encoding 4.
-    let bloom = with_record(b"\x07\x06filter\x81\x30\x16\xe5\xa2\x89\xbe\xf8\x04\x02\x01\x00");
+    // The id of the type "MBbloomCF" with encoding 4.
+    let cuckoo = with_record(b"\x07\x06filter\x81\x30\x16\xe5\xa2\x89\x82\x14\x04\x02\x01\x00");
 
     let files: [(&[u8], &str); 21] = [
         (b"", "the file is empty"),
@@ -56,10 +56,10 @@ fn a_bad_file_changes_nothing() {
         (&[b"REDIS0016", &good[9..]].concat(), "RDB version 16 is not supported"),
         (&with_record(b"\x55\x01k\x01v"), "unknown type or opcode 85 at byte"),
         (&with_record(b"\xf5\x0c#!js name=a\n"), "FUNCTION: Engine 'js' not found"),
-        (&bloom, "key \"filter\" of database 1 has the module type MBbloom--"),
+        (&cuckoo, "key \"filter\" of database 1 has the module type MBbloomCF"),
         (&array, "key \"numbers\" of database 2 is an array"),
         (&many_databases, "the cluster has only 4 databases"),
-        (&aof(&["BF.ADD filter x"]), "byte 48000: unknown command \"BF.ADD\""),
+        (&aof(&["CF.ADD filter x"]), "byte 48000: unknown command \"CF.ADD\""),
         (&aof(&["SET k v SOMEDAY"]), "SET of key \"k\": syntax error"),
         (&aof(&["CONFIG SET maxmemory 1"]), "does not belong in an AOF"),
         (&aof(&["SWAPDB 0 9"]), "not among the cluster's 4"),

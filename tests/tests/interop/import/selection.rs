@@ -100,3 +100,23 @@ fn every_skipped_key_is_reported() {
     fs::write(&path, [fs::read(&path).unwrap(), aof(&["RENAME array other"])].concat()).unwrap();
     refusal(with(&path, &node, "--skip-unsupported"), "uses a skipped key");
 }
+
+#[test]
+fn selected_keys_are_overwritten_in_a_cluster_that_is_in_use() {
+    let (node, server) = (empty_node(&[]), Stock::start(Flavor::Redis8, &[]));
+    run(
+        &mut server.client(),
+        "RPUSH a:list x; SET a:text old; SET other old; XGROUP CREATE a:stream g 0 MKSTREAM",
+    );
+    run(
+        &mut node.client(),
+        "RPUSH a:list y z; SADD a:text x; EXPIRE a:list 900; MSET other new a:new 1 a:stream 1",
+    );
+    succeeded(with(&save(&server), &node, "--overwrite --match a:*").output().unwrap());
+    node.client().check(&[
+        ("LRANGE a:list 0 -1", r#"["x"]"#),
+        ("TTL a:list", ":-1"),
+        ("MGET a:text other a:new", r#"["old", "new", "1"]"#),
+        ("XGROUP DESTROY a:stream g", ":1"),
+    ]);
+}

@@ -95,7 +95,7 @@ impl UserKind {
                             ["info", "keyslot", "myid", "nodes", "shards", "slots"].contains(&spec.name)
                         }
                         Some("sentinel") => spec.name != "failover",
-                        _ => false,
+                        _ => is_one_of(&["subscribe", "unsubscribe", "psubscribe", "punsubscribe"]),
                     };
                     (is("@read") || is("@connection") || is("@transaction")) && !is("@dangerous")
                         || is_one_of(&[
@@ -221,7 +221,9 @@ fn calls() -> Vec<Call> {
 fn call_of((spec, parent): Named) -> Vec<&'static str> {
     let mut call: Vec<&'static str> = parent.map(|parent| parent.name).into_iter().collect();
     call.push(spec.name);
-    call.resize(call.len().max(spec.arity.unsigned_abs().into()), "0");
+    // A reader may subscribe to Sentinel's events only.
+    let argument = if spec.name.ends_with("subscribe") { "+switch-master" } else { "0" };
+    call.resize(call.len().max(spec.arity.unsigned_abs().into()), argument);
     call
 }
 
@@ -302,12 +304,34 @@ fn check_http(house: &Fixture, address: &str, who: UserKind, way: Transport) {
         let answer = http::call_over(stream, address, (method, path), headers, body).unwrap();
         let expected = match who {
             _ if method == "GET" => 200,
-            who if who.may_call(command) => 400,
             UserKind::Nobody => 401,
+            who if path == "/ui/commands" || who.may_call(command) => 400,
             _ => 403,
         };
         assert_eq!(answer.status, expected, "{who:?} {way:?} {method} {path}: {answer:?}");
     }
+}
+
+#[test]
+fn console_commands_need_a_certificate_if_the_client_port_does() {
+    let mut house = Fixture::start();
+    house.cluster.kill(0);
+    house.cluster.nodes[0].set("tls.mode", "require");
+    house.cluster.nodes[0].set("tls.client_auth", "required");
+    house.cluster.launch(0);
+    let (address, who) = (house.cluster.http(0), UserKind::Administrator);
+    tests::ask::wait_for("readiness", || {
+        http::try_get(address, "/readyz").is_ok_and(|ready| ready.status == 200)
+    });
+    let port = address.rsplit(':').next().unwrap().parse().unwrap();
+    let login = format!("Basic {}", STANDARD.encode(format!("{}:{}", who.name(), house.password)));
+    let status = |way| {
+        let (stream, body) = (house.connect(port, who, way).stream, r#"{"commands": ["PING"]}"#);
+        http::call_over(stream, address, ("POST", "/ui/commands"), &[("Authorization", &login)], body)
+            .unwrap()
+            .status
+    };
+    assert_eq!([Transport::Plain, Transport::Certificate].map(status), [403, 200]);
 }
 
 /// Checks every `ctl` subcommand.

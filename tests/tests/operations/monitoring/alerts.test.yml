@@ -7,13 +7,17 @@ tests:
     input_series:
       - {series: 'up{job="raft-proxy", instance="good"}', values: 1x30}
       - {series: 'up{job="raft-proxy", instance="bad"}', values: 0x30}
-      - {series: 'raft_proxy_has_leader{job="raft-proxy", instance="good"}', values: 1x30}
-      - {series: 'raft_proxy_has_leader{job="raft-proxy", instance="bad"}', values: 0x30}
-      - {series: 'raft_proxy_has_quorum{job="raft-proxy", instance="good"}', values: 1x30}
-      - {series: 'raft_proxy_has_quorum{job="raft-proxy", instance="bad"}', values: 0x30}
-      - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="up"}', values: 2x30}
-      - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="dead"}', values: 1x30}
-      - {series: 'raft_proxy_members{job="raft-proxy", instance="bad", state="unreachable"}', values: 2x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="good", name="no-leader", severity="critical", remedy="page"}', values: 0x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="bad", name="no-leader", severity="critical", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="good", name="no-quorum", severity="critical", remedy="page"}', values: 0x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="bad", name="no-quorum", severity="critical", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="good", name="member-down", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="bad", name="member-down", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="good", name="alarm", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="bad", name="alarm", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="good", name="storage-down", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="raft-proxy", instance="bad", name="storage-down", severity="warning", remedy="page"}', values: 1x30}
+      - {series: 'raft_proxy_condition{job="good", name="member-down", severity="warning", remedy="page"}', values: 0x30}
       - {series: 'raft_proxy_storage_repairs_total{job="raft-proxy", instance="good"}', values: 1x30}
       - {series: 'raft_proxy_storage_repairs_total{job="raft-proxy", instance="bad"}', values: 0x25 1x4}
       - {series: 'raft_proxy_diverged_voters{job="raft-proxy", instance="good"}', values: 0x30}
@@ -50,8 +54,8 @@ tests:
       - alertname: KiwiRaftAlarm
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {job: "raft-proxy", instance: "bad", name: "corrupt", severity: "warning"}
-            exp_annotations: {summary: "bad has the alarm corrupt."}
+          - exp_labels: {job: "raft-proxy", instance: "bad", name: "corrupt", severity: "warning", remedy: "page"}
+            exp_annotations: {summary: "bad has the alarm corrupt; see page."}
       - alertname: KiwiRaftNodeDown
         eval_time: 30m
         exp_alerts:
@@ -60,18 +64,18 @@ tests:
       - alertname: KiwiRaftNoLeader
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
-            exp_annotations: {summary: "bad knows no leader."}
+          - exp_labels: {job: "raft-proxy", instance: "bad", name: "no-leader", severity: "critical", remedy: "page"}
+            exp_annotations: {summary: "bad knows no leader; see page."}
       - alertname: KiwiRaftNoQuorum
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
-            exp_annotations: {summary: "bad cannot reach a majority of the voters."}
+          - exp_labels: {job: "raft-proxy", instance: "bad", name: "no-quorum", severity: "critical", remedy: "page"}
+            exp_annotations: {summary: "bad cannot reach a majority of the voters; see page."}
       - alertname: KiwiRaftMemberUnhealthy
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {job: "raft-proxy", state: "dead", severity: "warning"}
-            exp_annotations: {summary: "A member of raft-proxy is dead."}
+          - exp_labels: {job: "raft-proxy", severity: "warning", remedy: "page"}
+            exp_annotations: {summary: "A member of raft-proxy is down or partitioned; see page."}
       - alertname: KiwiRaftReplicasDiverged
         eval_time: 30m
         exp_alerts:
@@ -105,8 +109,8 @@ tests:
       - alertname: KiwiRaftStorageDown
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
-            exp_annotations: {summary: "The storage of bad cannot read or write."}
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning", remedy: "page"}
+            exp_annotations: {summary: "The storage of bad cannot read or write; see page."}
       - alertname: KiwiRaftKiwiBacklog
         eval_time: 30m
         exp_alerts:
@@ -148,8 +152,8 @@ tests:
       - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="bad"}', values: 300x60}
       - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="never"}', values: 0x60}
       - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="off"}', values: 0x60}
-      - {series: 'raft_proxy_backup_failing{job="good"}', values: 0x55 1x4}
-      - {series: 'raft_proxy_backup_failing{job="bad"}', values: 1x60}
+      - {series: 'raft_proxy_condition{job="good", name="backup-failing", severity="warning", remedy="page"}', values: 0x55 1x4}
+      - {series: 'raft_proxy_condition{job="bad", name="backup-failing", severity="warning", remedy="page"}', values: 1x60}
       - {series: 'raft_proxy_backup_log_lag_seconds{job="good"}', values: 2x60}
       - {series: 'raft_proxy_backup_log_lag_seconds{job="bad"}', values: 0+60x60}
     alert_rule_test:
@@ -163,10 +167,25 @@ tests:
       - alertname: KiwiRaftBackupFailing
         eval_time: 60m
         exp_alerts:
-          - exp_labels: {job: "bad", severity: "warning"}
-            exp_annotations: {summary: "Backups of bad keep failing; INFO backup has the error."}
+          - exp_labels: {job: "bad", severity: "warning", remedy: "page"}
+            exp_annotations: {summary: "Backups of bad keep failing; see page."}
       - alertname: KiwiRaftLogArchiveLagging
         eval_time: 60m
         exp_alerts:
           - exp_labels: {job: "bad", severity: "warning"}
             exp_annotations: {summary: "The log archive of bad is more than 15 minutes behind."}
+
+  - interval: 1m
+    input_series:
+      - series: raft_proxy_condition{job="raft-proxy", instance="a", name="read-only", severity="warning", remedy="docs/replicaof.md"}
+        values: 0 1x9
+      - series: raft_proxy_condition{job="raft-proxy", instance="a", name="no-leader", severity="critical", remedy="docs/troubleshooting.md"}
+        values: 1x10
+    alert_rule_test:
+      - alertname: KiwiRaftCondition
+        eval_time: 5m
+      - alertname: KiwiRaftCondition
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { job: raft-proxy, name: read-only, severity: warning, remedy: docs/replicaof.md }
+            exp_annotations: { summary: "raft-proxy has the condition read-only; see docs/replicaof.md." }

@@ -104,7 +104,7 @@ fn a_restarted_node_accepts_certificates_of_users_added_while_it_was_down() {
 
 #[test]
 fn the_example_in_the_security_manual_works() {
-    let text = include_str!("../../../../docs/security.md");
+    let text = include_str!("../../../../docs/tls.md");
     let lines = text.split("```bash\n").nth(1).unwrap().split("```").next().unwrap();
     let port = ports::free().to_string();
     let lines = lines

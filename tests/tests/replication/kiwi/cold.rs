@@ -100,6 +100,15 @@ fn a_script_without_a_dry_run_is_suspended_instead_of_rerun_for_each_value() {
     });
 }
 
+fn restart_and_warm(cluster: &mut Cluster) {
+    cluster.settle();
+    let passes = |cluster: &Cluster| cluster.log(0).matches("the value cache is warm").count();
+    wait_for("the first pass", || passes(cluster) == 1);
+    cluster.stop(0);
+    cluster.launch_all();
+    wait_for("a warm cache", || passes(cluster) == 2);
+}
+
 #[test]
 fn the_cache_is_warmed_after_a_restart() {
     engine::on_each_kiwi(|engine| {
@@ -108,17 +117,30 @@ fn the_cache_is_warmed_after_a_restart() {
         set_numbers(client, "sum", 3000);
         let () = client.rpush("list", &numbers).unwrap();
         let () = client.hset("hash", "field", "value").unwrap();
-        cluster.settle();
-        let passes = |cluster: &Cluster| cluster.log(0).matches("the value cache is warm").count();
-        wait_for("the first pass", || passes(&cluster) == 1);
-        cluster.stop(0);
-        cluster.launch_all();
-        wait_for("a warm cache", || passes(&cluster) == 2);
+        restart_and_warm(&mut cluster);
         let (client, misses) = (&mut cluster.connect(0), counter(&cluster, 0, "cache_misses"));
         assert_eq!(eval(client, "EVAL_RO", SUM, &["sum", "3000"]), 4_501_500);
         assert_eq!(client.lrange("list", 0, -1), Ok(numbers));
         assert_eq!(client.hget("hash", "field"), Ok("value".to_owned()));
         assert_eq!(counter(&cluster, 0, "cache_misses"), misses);
         assert!(counter(&cluster, 0, "cache_hits") > 6000);
+    });
+}
+
+#[test]
+fn warming_loads_everything_around_the_size_of_a_step() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = Cluster::start_with(&[engine], &[("storage.keep_values", "0")]);
+        let sizes = (0..3).flat_map(|extra| [(1023 + extra, 1), (1, (512 << 10) - 1 + extra)]);
+        let lists: Vec<_> = sizes.map(|(count, len)| vec!["x".repeat(len); count]).enumerate().collect();
+        for (key, elements) in &lists {
+            let () = cluster.connect(0).rpush(key, elements).unwrap();
+        }
+        restart_and_warm(&mut cluster);
+        let misses = counter(&cluster, 0, "cache_misses");
+        for (key, elements) in lists {
+            assert!(cluster.connect(0).lrange(key, 0, -1) == Ok(elements), "{key}");
+        }
+        assert_eq!(counter(&cluster, 0, "cache_misses"), misses);
     });
 }

@@ -110,6 +110,7 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
         let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
         cluster.kiwi_mut(0).launch();
         for_all_parts(parts, || cluster.kiwi(0).connect(), write);
+        println!("MB of the lone Kiwi before a restart: {}", megabytes(&cluster.kiwi(0).data_dir()));
         cluster.kiwi_mut(0).kill();
         cluster.launch_all();
         cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
@@ -139,6 +140,13 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
                 sleep(Duration::from_millis(100));
             }
         });
+        for node in 0..3 {
+            // As for the lone Kiwi, a restart removes its write-ahead log.
+            println!("MB of a running Kiwi: {}", megabytes(&cluster.kiwi(node).data_dir()));
+            cluster.kiwi_mut(node).kill();
+            cluster.kiwi_mut(node).launch();
+            wait_until_flushed(&cluster, node);
+        }
         for node in &cluster.nodes {
             let sizes = ["kiwi/data", "data/index", "data/snapshots", "data/log"]
                 .map(|name| (name, megabytes(&node.dir.join(name))));

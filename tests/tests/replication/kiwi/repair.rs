@@ -120,3 +120,23 @@ fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configu
         }
     });
 }
+
+#[test]
+fn up_to_256_lost_keys_are_repaired_in_place() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        cluster.wait_for_newest_version();
+        let victim = (cluster.leader() + 1) % 3;
+        let (mut client, mut kiwi) = (cluster.connect(victim), cluster.kiwi(victim).connect());
+        let keys: Vec<usize> = (0..256).collect();
+        let () = client.mset(&keys.iter().zip(&keys).collect::<Vec<_>>()).unwrap();
+        for lost in [255, 256] {
+            cluster.settle();
+            let () = kiwi.del(&keys[..lost]).unwrap();
+            // The digest notices the loss. It fails, or starts over after the repair.
+            let _ = ask::<Value>(&mut client, "RAFT.DIGEST");
+            wait_for("the repair", || kiwi.exists(&keys) == Ok(256));
+        }
+        assert!(!cluster.log(victim).contains(REBUILT));
+    });
+}

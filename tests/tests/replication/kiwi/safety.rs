@@ -267,3 +267,18 @@ fn a_failed_check_of_an_idle_kiwi_does_not_pause_flushing() {
     wait_for("a check has failed", || cluster.log(0).contains("Storage unavailable"));
     assert_flushing_resumes(&cluster);
 }
+
+#[test]
+fn a_kiwi_that_hangs_while_it_is_emptied_is_reported_before_the_request_times_out() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = Cluster::start(&[engine]);
+        let mut client = cluster.connect(0);
+        let () = ask(&mut client, "SET key value").unwrap();
+        cluster.settle();
+        cluster.kiwi(0).signal(Signal::SIGSTOP);
+        let () = ask(&mut client, "FLUSHALL").unwrap();
+        wait_for("the hang to be reported", || cluster.backend(0, "state") == "down");
+        cluster.kiwi(0).signal(Signal::SIGCONT);
+        wait_for("the recovery", || cluster.backend(0, "state") != "down");
+    });
+}

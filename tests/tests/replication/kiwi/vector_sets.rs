@@ -64,7 +64,7 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
 
         ask::<()>(&mut client, "VADD listable VALUES 2 -1 0 added NOQUANT").unwrap();
         ask::<()>(&mut client, "VADD tagged VALUES 1 1 e SETATTR {}").unwrap();
-        for dimension in [4096, 4097] {
+        for dimension in [4095, 4096, 4097] {
             words(&format!("VADD wide{dimension} FP32"))
                 .arg(vec![60_u8; 4 * dimension])
                 .arg("e")
@@ -77,9 +77,31 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
         assert!(refused.contains("content differs"), "{refused}");
         ask::<()>(&mut kiwi, "DEL foreign").unwrap();
         let summary: HashMap<String, Value> = ask(&mut client, "RAFT.NODE DETACH").unwrap();
-        assert_eq!([&summary["keys"], &summary["exported_keys"]], [&Value::Int(3), &Value::Int(2)]);
+        assert_eq!([&summary["keys"], &summary["exported_keys"]], [&Value::Int(4), &Value::Int(2)]);
         assert_eq!((search(&mut kiwi), ask(&mut kiwi, "VCARD listable")), (nearest, Ok(1001)));
         assert!((8000..=9000).contains(&ask::<i64>(&mut kiwi, "TTL listable").unwrap()));
-        assert_eq!(ask(&mut kiwi, "EXISTS tagged wide4096 wide4097"), Ok(2));
+        assert_eq!(ask(&mut kiwi, "EXISTS tagged wide4095 wide4096 wide4097"), Ok(3));
+    });
+}
+
+#[test]
+fn sets_around_the_batch_size_and_the_longest_name_are_adopted_and_detached() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = Cluster::prepare(&[engine], &[]);
+        cluster.kiwi_mut(0).launch();
+        (99..=101).for_each(|count| add(cluster.kiwi(0).port, &count.to_string(), count));
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
+        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        let (mut client, mut kiwi) = (cluster.connect(0), cluster.kiwi(0).connect());
+        ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
+        for (key, len) in ["below", "at", "above"].into_iter().zip((1 << 20) - 1..) {
+            words(&format!("VADD {key} VALUES 1 1")).arg("e".repeat(len)).exec(&mut client).unwrap();
+        }
+        cluster.settle();
+        ask::<Value>(&mut client, "RAFT.NODE DETACH").unwrap();
+        let sizes = ["99", "100", "101", "below", "at", "above"]
+            .map(|key| ask::<u64>(&mut kiwi, &format!("VCARD {key}")).unwrap());
+        assert_eq!(sizes, [99, 100, 101, 1, 1, 0]);
     });
 }

@@ -18,7 +18,7 @@ use super::{data_dir, elect, get, metric, run, wait_for_alarm, wait_for_no_alarm
 const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 
 /// For each type: a write on all nodes, one that is planted, and one whose effects depend on the difference.
-const TYPES: [[&str; 3]; 9] = [
+const TYPES: [[&str; 3]; 10] = [
     ["SET string 1", "SET string 2", "INCR string"],
     ["HSET hash f 1", "HSET hash f 2", "HINCRBY hash f 1"],
     ["RPUSH list a b", "LSET list 0 c", "LPOP list"],
@@ -27,6 +27,7 @@ const TYPES: [[&str; 3]; 9] = [
     ["XADD stream 1-1 f v", "XADD stream 1-2 f v", "XADD stream 1-* f v"],
     ["JSON.SET json $ [1]", "JSON.SET json $ [2]", "JSON.ARRAPPEND json $ 3"],
     ["VADD vectors VALUES 1 1 a", "VADD vectors VALUES 1 2 a", "VSETATTR vectors a 1"],
+    ["BF.ADD filter a", "BF.ADD filter b", "BF.ADD filter b"],
     ["SET expiry 1", "EXPIRE expiry 9000", "PERSIST expiry"],
 ];
 
@@ -126,8 +127,10 @@ fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_cont
         writers.wait_for(50);
         writers.finish().check(&mut cluster.connect(2));
         let report = divergence_in(&cluster.log(2)).unwrap();
-        assert!(report.contains("differing keys (13)") && report.contains("'extra' (db 3)"), "{report}");
-        for key in "string hash list set zset stream json vectors expiry missing field group".split(' ') {
+        assert!(report.contains("differing keys (14)") && report.contains("'extra' (db 3)"), "{report}");
+        for key in
+            "string hash list set zset stream json vectors filter expiry missing field group".split(' ')
+        {
             assert!(report.contains(&format!("'{key}' (db 0)")), "{key}: {report}");
         }
         assert_converged(&cluster);

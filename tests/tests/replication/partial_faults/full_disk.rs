@@ -83,6 +83,39 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
 }
 
 #[test]
+fn with_the_reserve_used_up_every_node_names_the_full_disk() {
+    use_up_the_reserves(3);
+}
+
+#[test]
+fn a_leader_with_space_names_the_used_up_reserves_of_its_followers() {
+    use_up_the_reserves(2);
+}
+
+/// Fills this many disks, the leader's last.
+fn use_up_the_reserves(nodes: usize) {
+    let (cluster, _disks) = start(Engine::Embedded, &[]);
+    let leader = cluster.leader();
+    let fillers: Vec<_> =
+        (1..=nodes).map(|step| Filler::start(&data_dir(&cluster, (leader + step) % 3))).collect();
+    let mut connections = [0, 1, 2].map(|index| cluster.connect(index));
+    for connection in &mut connections {
+        count_until(connection, false);
+    }
+    let deletion = redis::Cmd::del(noise(16 << 10));
+    // Together, these exceed the reserve of 16 MiB.
+    assert!((0..1100).any(|_| deletion.exec(&mut connections[0]).is_err()));
+    for connection in &mut connections {
+        wait_for("the refusal of a deletion", || {
+            let outcome = deletion.exec(connection).inspect_err(|error| println!("{error}"));
+            outcome.is_err_and(|error| text_of(&error).contains("reserve is used up"))
+        });
+    }
+    drop(fillers);
+    count_until(&mut connections[0], true);
+}
+
+#[test]
 fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_follow_the_log() {
     engine::on_each(|engine| {
         let (mut cluster, _disks) = start(engine, &[]);
@@ -91,7 +124,7 @@ fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_fo
         wait_for("another leader", || cluster.leader() != full);
         write_large(&cluster, cluster.leader(), 40);
         wait_for("a declined append", || {
-            wait_for_alarm(&cluster, full, full, "disk-full").contains("wait for space")
+            wait_for_alarm(&cluster, full, full, "disk-full").contains("falls behind")
         });
         for count in 1..=20 {
             run(&cluster, count % 3, "INCR count");

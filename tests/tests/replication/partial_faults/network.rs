@@ -1,10 +1,13 @@
 //! Partial partitions, and what a new leader sends.
 
+use std::thread::sleep;
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
+use tests::raw::Client;
 
 use super::{elect, get, metric, run, write_large};
 
@@ -88,4 +91,22 @@ fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
     let sent = metric(&cluster, next, SENT) - before;
     assert!(sent < f64::from(256 << 10), "{sent} bytes were sent");
     cluster.assert_equal_digests();
+}
+
+#[test]
+fn only_a_leader_whose_port_is_closed_is_replaced_before_the_election_timeout() {
+    const TIMEOUT: Duration = Duration::from_secs(8);
+    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.election_timeout_max", "8s")]);
+    // A node that has just started honors the longest promise that it may have made before.
+    sleep(TIMEOUT);
+    let leader = cluster.leader();
+    let (follower, term) = ((leader + 1) % 3, cluster.status(leader).unwrap().term);
+    cluster.signal(leader, Signal::SIGSTOP);
+    sleep(TIMEOUT / 4);
+    cluster.signal(leader, Signal::SIGCONT);
+    Client::connect(cluster.nodes[leader].port).check(&[("SET before yes", "+OK"), ("WAIT 2 0", ":2")]);
+    assert_eq!(cluster.status(follower).unwrap().term, term);
+    cluster.kill(leader);
+    // The request timeout is shorter than the election timeout.
+    run(&cluster, follower, "SET after yes");
 }

@@ -100,5 +100,8 @@ pub(super) const ON_KIWI: &[Case] = &[
         &[16, 64, 100, 128, 256, 1000, 1024, 2000],
         "HSET h{n} {n}*f#,12^v#; RPUSH l{n} {n}*12^e#; SADD t{n} {n}*m# | HGETALL h{n}; RENAME h{n} r{n}; LPOP l{n} {n}",
     ),
+    // The largest read-ahead window, and the largest reply whose buffer a connection keeps.
+    (&[16 * KIB], "RPUSH l{n} {n}*12^e# | LRANGE l{n} 0 -1; EXISTS {n}*k#; DEL l{n}"),
+    (&[16 * KIB - 14, 16 * KIB - 10], "SET s{n} {n}^abc | GET s{n}"),
     (&[64, 100, 128, 4096], "MSET {n}*k{n}:#,12^v# | MGET {n}*k{n}:#; DEL {n}*k{n}:#"),
 ];

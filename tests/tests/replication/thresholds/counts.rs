@@ -6,6 +6,8 @@ use tests::differential::mirror::pipeline;
 use tests::differential::resp::Frame;
 use tests::differential::template::expand;
 use tests::raw::Client;
+use tests::solo::Solo;
+use tests::stock::{Flavor, Stock};
 
 use super::around;
 use crate::unequal::nodes::{self, SHIPPED, SMALL};
@@ -51,4 +53,20 @@ fn incremental_work_completes_around_each_step_size() {
         }
     }
     nodes::assert_equal(&cluster);
+}
+
+#[test]
+fn a_replica_gets_the_writes_that_follow_one_around_the_size_of_its_output_window() {
+    let node = Solo::start(&[]);
+    let stock = Stock::start(Flavor::Redis8, &["--replicaof", "127.0.0.1", &node.port.to_string()]);
+    let (mut client, mut replica) = (node.client(), stock.client());
+    replica.await_info("replication", "master_link_status:up");
+    // The command's framing counts too.
+    for size in (256 << 10) - 96..=(256 << 10) + 1 {
+        pipeline(&mut client, &expand(&format!("SET k {size}^{size}")));
+        client.check(&[(&format!("SET last {size}"), "+OK")]);
+        wait_for("the replica", || replica.ask("GET last") == format!("\"{size}\""));
+        replica.check(&[("STRLEN k", &format!(":{size}"))]);
+    }
+    client.await_info("stats", "sync_full:1");
 }

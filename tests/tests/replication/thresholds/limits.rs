@@ -24,6 +24,9 @@ const LIMITS: &[(u64, &str)] = &[
     (32, "EVAL return(string.find('',string.rep('()',{n}))) 0"),
     (32, "EVAL return(struct.size('i{n}')) 0"),
     (127, "EVAL return(redis.call('JSON.SET','j','$',ARGV[1]..ARGV[2])) 0 {n}^[ {n}^]"),
+    (1_000_000, "VADD v VALUES 1 1 e; VSIM v ELE e EF {n}"),
+    (1_000_000, "VADD v VALUES 1 1 e EF {n}"),
+    (4096, "VADD v{n} VALUES 1 1 e M {n}"),
     (16 * 1024, "JSON.SET j $ {}; JSON.DEL j {n}^a"),
 ];
 
@@ -83,4 +86,21 @@ fn each_limit_of_the_protocol_accepts_its_value_and_refuses_the_next() {
     check(16 << 10, false, &bulk);
     check(1 << 20, true, &bulk);
     check(64 << 10, true, &inline);
+}
+
+#[test]
+fn the_number_of_functions_is_limited_across_libraries() {
+    let node = Solo::start(&[]);
+    let mut client = Client::connect(node.port);
+    let mut load = |name: u64, count: u64| {
+        let source = format!(
+            "#!lua name=l{name}\nfor i=1,{count} do redis.register_function('f{name}_'..i, function() end) end"
+        );
+        client.call(&[b"FUNCTION", b"LOAD", source.as_bytes()])
+    };
+    // 16,382 functions.
+    for name in 0..32 {
+        assert_eq!(load(name, if name == 0 { 510 } else { 512 }), Frame::Bulk(format!("l{name}").into()));
+    }
+    assert_limit(16_384, "functions", |total| load(total, 1));
 }

@@ -1,7 +1,7 @@
 //! Turns the write primitives that commands call into [commands for stock replicas](adapter_api::effects).
 //!
 //! A replica replays results instead of commands, so scripts, randomness and time need no special care, and neither
-//! does a command that the replica lacks. Apart from field deadlines and vector sets, only commands of Redis 7.0 are used.
+//! does a command that the replica lacks. Apart from field deadlines and module types, only commands of Redis 7.0 are used.
 //!
 //! A replica keeps expired keys and fields until its primary deletes them. The storage reports these itself
 //! ([`EventBuffer`](adapter_api::events::EventBuffer)), because no read shows them.

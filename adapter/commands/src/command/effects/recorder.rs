@@ -411,7 +411,10 @@ impl KeyspaceMut for Recorder<'_> {
     }
 
     fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
-        self.before_records(key, |_, _| Ok(()));
+        self.before_records(key, |open, _| {
+            open.kind = kind;
+            Ok(())
+        });
         self.inner.records_save(key, kind, len)
     }
 

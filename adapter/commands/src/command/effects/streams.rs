@@ -3,6 +3,9 @@
 //! Each change is inspected before it is made. Entries are recorded immediately. Changes to consumers and pending
 //! entries are deferred until their group is saved, which supplies its name. A new stream is sent in full when its
 //! command finishes, as are streams with a change that no Redis command can express, and all JSON documents.
+//!
+//! A Bloom filter is sent in full if it is new, or if its head is written without a page before it. For other changes,
+//! its commands add the effects themselves.
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::Kind;
@@ -10,7 +13,9 @@ use bytes::Bytes;
 
 use super::recorder::{Output, digits};
 use super::vectors;
+use crate::command::bloom::records as bloom;
 use crate::command::generic::json_payload;
+use crate::command::generic::rdb::bloom::payload as bloom_payload;
 use crate::command::generic::rdb::stream_commands::{xadd, xsetid};
 use crate::command::generic::rdb::stream_encoder::stream_without_entries;
 use crate::command::json;
@@ -25,7 +30,11 @@ const PAGE: (u64, usize) = (1024, 1 << 20);
 pub(super) struct OpenKey {
     pub(super) database: u8,
     key: Vec<u8>,
+    /// The type of a new key is set before its first record.
+    pub(super) kind: Kind,
     is_sent_whole: bool,
+    /// Whether a page of a Bloom filter has been written.
+    has_pages: bool,
     implied: Implied,
     /// Changes deferred until their group is saved, each with the group's number.
     waiting: Vec<(u64, GroupChange)>,
@@ -48,10 +57,13 @@ enum GroupChange {
 
 impl OpenKey {
     pub(super) fn new(out: &Output<'_>, key: &[u8]) -> Outcome<Self> {
+        let kind = out.keyspace.meta(key)?.map(|meta| meta.kind);
         Ok(Self {
             database: out.database,
             key: key.to_vec(),
-            is_sent_whole: out.keyspace.meta(key)?.is_none_or(|meta| meta.kind != Kind::Stream),
+            kind: kind.unwrap_or(Kind::Stream),
+            is_sent_whole: kind.is_none_or(|kind| kind != Kind::Stream && !kind.is_bloom_filter()),
+            has_pages: false,
             implied: Implied::default(),
             waiting: Vec::new(),
         })
@@ -61,15 +73,14 @@ impl OpenKey {
         self.database == database && self.key == key
     }
 
-    /// A vector set is never sent in full. The type of a new key is unknown when it is opened.
-    fn is_vector_set(&self, out: &Output<'_>) -> Outcome<bool> {
-        Ok(self.is_sent_whole
-            && out.keyspace.meta(&self.key)?.is_some_and(|meta| meta.kind == Kind::VectorSet))
-    }
-
     pub(super) fn put(&mut self, out: &mut Output<'_>, name: &[u8], stored: &[u8]) -> Outcome<()> {
-        if self.is_vector_set(out)? {
+        if self.kind == Kind::VectorSet {
             return vectors::put(out, &self.key, name, stored);
+        }
+        if self.kind.is_bloom_filter() {
+            self.has_pages |= name != bloom::HEAD;
+            self.is_sent_whole |= !self.has_pages;
+            return Ok(());
         }
         if self.is_sent_whole {
             return Ok(());
@@ -94,7 +105,7 @@ impl OpenKey {
     }
 
     pub(super) fn remove(&mut self, out: &mut Output<'_>, name: &[u8]) -> Outcome<()> {
-        if self.is_vector_set(out)? {
+        if self.kind == Kind::VectorSet {
             vectors::remove(out, &self.key, name);
         }
         if self.is_sent_whole {
@@ -136,7 +147,7 @@ impl OpenKey {
 
     /// Records the rest, after the last change has been made.
     pub(super) fn finish(self, out: &mut Output<'_>) -> Outcome<()> {
-        if !self.is_sent_whole && self.waiting.is_empty() || self.is_vector_set(out)? {
+        if !self.is_sent_whole && self.waiting.is_empty() || self.kind == Kind::VectorSet {
             return Ok(());
         }
         let Some(meta) = out.keyspace.meta(&self.key)? else { return Ok(()) };
@@ -147,6 +158,9 @@ impl OpenKey {
             out.push(&[b"DEL", &self.key]);
             out.push(&[b"RESTORE", &self.key, &deadline, &payload, b"REPLACE", b"ABSTTL"]);
             return Ok(());
+        }
+        if meta.kind.is_bloom_filter() {
+            return send_filter(out, &self.key, &deadline);
         }
         send_stream(out, &self.key, &deadline)
     }
@@ -197,6 +211,15 @@ impl OpenKey {
         }
         Ok(())
     }
+}
+
+fn send_filter(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()> {
+    let Some(bloom::Filter { chain, .. }) = bloom::Filter::find(out.keyspace, key)? else { return Ok(()) };
+    if out.effects.admits(chain.bytes() as usize) {
+        out.effects.note_kind(chain.kind());
+        out.push(&[b"RESTORE", key, deadline, &bloom_payload(out.keyspace, key)?, b"REPLACE", b"ABSTTL"]);
+    }
+    Ok(())
 }
 
 /// Sends a stream in full. Groups use `RESTORE`, the only way to create pending entries for deleted IDs. Entries use

@@ -2,6 +2,7 @@
 
 use adapter_api::effects::Gap;
 use adapter_api::error::Outcome;
+use adapter_api::keyspace::Kind;
 
 use super::recorder::{Output, digits};
 use crate::command::vector::records::{Record, element_of};
@@ -28,7 +29,7 @@ pub(super) fn put(out: &mut Output<'_>, key: &[u8], name: &[u8], stored: &[u8]) 
     if !element.attributes.is_empty() || out.keyspace.stream_get(key, name)?.is_some() {
         command.extend([b"SETATTR", element.attributes]);
     }
-    out.effects.note_vector_set();
+    out.effects.note_kind(Kind::VectorSet);
     out.push(&command);
     Ok(())
 }

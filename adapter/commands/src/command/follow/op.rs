@@ -10,12 +10,13 @@ use super::replay::{self, Halt};
 use super::state::{Link, Phase, Setup, Source, State};
 use super::{CHANGE, MALFORMED, decode, encode};
 use crate::command::random::SeededRng;
+use crate::command::selection::Selection;
 use crate::command::{Call, ReadBudget, adoption};
 
 /// An operation on the `REPLICAOF` state. The log encodes variants by index, so their order is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
-    /// Follows these servers. The data stays until one of them begins a full synchronization.
+    /// Follows these servers, with the current selection. The data stays until one of them begins a full synchronization.
     Start(Setup, Vec<(String, u16)>),
     /// Stops following and makes the cluster writable. An incomplete copy is discarded.
     End,
@@ -39,6 +40,8 @@ pub enum Op {
         /// The expected position before the steps.
         from: u64,
     },
+    /// Like `Start`, for a selection of the keys. From cluster version 6.
+    StartSelected(Setup, Vec<(String, u16)>, Selection),
 }
 
 /// A change to the state of one source.
@@ -148,9 +151,19 @@ pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut R
     let mut state = before.clone().unwrap_or_default();
     let mut tokens = (0..).map(|number| SeededRng::call_seed(!call.seed, number));
     let verdict = match decode(call.arg(1))? {
-        Op::Start(..) if keyspace.is_loading()? => return Err(adoption::LOADING),
-        Op::Start(_, addresses) if addresses.is_empty() => return Err(MALFORMED),
+        Op::Start(..) | Op::StartSelected(..) if keyspace.is_loading()? => return Err(adoption::LOADING),
+        Op::Start(_, addresses) | Op::StartSelected(_, addresses, _) if addresses.is_empty() => {
+            return Err(MALFORMED);
+        }
         Op::Start(setup, addresses) => start(&mut state, setup, addresses, &mut tokens),
+        Op::StartSelected(setup, addresses, selection) => {
+            // Another selection needs a new copy.
+            if state.selection != selection {
+                state.sources.clear();
+                state.selection = selection;
+            }
+            start(&mut state, setup, addresses, &mut tokens)
+        }
         Op::End => {
             if state.is_partial {
                 replay::flush(keyspace)?;

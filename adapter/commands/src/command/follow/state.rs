@@ -8,11 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{MALFORMED, decode, encode};
 use crate::command::Call;
+use crate::command::selection::Selection;
 
 /// A sorted set whose only member is the encoded [`State`], with all positions and databases at 0.
 const STATE: &[u8] = b"sources";
 /// A sorted set that holds positions and databases as scores, because they change with every batch.
 const POSITIONS: &[u8] = b"source positions";
+/// A sorted set whose only member is the encoded [`Selection`]. It may be missing for the default.
+const SELECTION: &[u8] = b"source selection";
 
 /// The settings of `REPLICAOF`, apart from the addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +39,9 @@ pub struct State {
     pub sources: Vec<Source>,
     /// The data was flushed for a full synchronization that is not complete.
     pub is_partial: bool,
+    /// The keys that are followed. It is stored apart, so that the format of the rest is that of cluster version 5.
+    #[serde(skip)]
+    pub selection: Selection,
 }
 
 /// A server that is followed.
@@ -112,18 +118,23 @@ fn members(index: usize) -> [String; 2] {
     [format!("{index} position"), format!("{index} database")]
 }
 
+fn only_member<T: serde::de::DeserializeOwned>(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<T>> {
+    let mut found = None;
+    keyspace.zset_visit(key, Point(0), &mut |_, member, _| {
+        found = Some(decode(member));
+        Flow::Break(())
+    })?;
+    found.transpose()
+}
+
 impl State {
     /// Reads the state from the selected database.
     pub(super) fn read(keyspace: &dyn Keyspace) -> Outcome<Option<Self>> {
         if keyspace.following()? == Following::No {
             return Ok(None);
         }
-        let mut found = None;
-        keyspace.zset_visit(STATE, Point(0), &mut |_, member, _| {
-            found = Some(decode::<Self>(member));
-            Flow::Break(())
-        })?;
-        let Some(mut state) = found.transpose()? else { return Ok(None) };
+        let Some(mut state) = only_member::<Self>(keyspace, STATE)? else { return Ok(None) };
+        state.selection = only_member(keyspace, SELECTION)?.unwrap_or_default();
         for (index, source) in state.sources.iter_mut().enumerate() {
             let score = |member: &str| keyspace.zset_score(POSITIONS, member.as_bytes())?.ok_or(MALFORMED);
             let [position, database] = members(index);
@@ -138,6 +149,10 @@ impl State {
         if old.as_ref() != Some(&new) {
             keyspace.remove(STATE)?;
             keyspace.zset_put(STATE, &encode(&new), 0.0)?;
+            if old.map(|old| old.selection).unwrap_or_default() != self.selection {
+                keyspace.remove(SELECTION)?;
+                keyspace.zset_put(SELECTION, &encode(&self.selection), 0.0)?;
+            }
             let following = if self.is_partial { Following::Loading } else { Following::Yes };
             keyspace.zset_put(following::KEY, b"", f64::from(following as u8))?;
             keyspace.note_following(following);
@@ -152,7 +167,7 @@ impl State {
     }
 
     pub(super) fn remove(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
-        for key in [STATE, POSITIONS, following::KEY] {
+        for key in [STATE, POSITIONS, SELECTION, following::KEY] {
             keyspace.remove(key)?;
         }
         keyspace.note_following(Following::No);
@@ -168,5 +183,6 @@ impl State {
 
 /// `raft.sources`
 pub(super) fn reply(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {
-    Ok(State::read(keyspace)?.map_or(Reply::Null, |state| Reply::Bulk(encode(&state).into())))
+    Ok(State::read(keyspace)?
+        .map_or(Reply::Null, |state| Reply::Bulk(encode(&(&state, &state.selection)).into())))
 }

@@ -81,7 +81,8 @@ struct Copying<'a> {
 
 impl Copying<'_> {
     fn run(&self, keyspace: &mut dyn KeyspaceMut, meta: &Meta, exists: bool) -> Outcome<()> {
-        if keyspace.copy_in_bulk(self.from, self.target, self.to)? {
+        // A Redis replica would get a `COPY`, which it refuses for a Bloom filter.
+        if !meta.kind.is_bloom_filter() && keyspace.copy_in_bulk(self.from, self.target, self.to)? {
             keyspace.select(self.target);
             return Ok(());
         }
@@ -152,7 +153,12 @@ impl Contents {
         let mut page = Self { items: Vec::new(), bytes: 0, last: None, next: None };
         match kind {
             // `Copying::run` handles these types separately.
-            Kind::String | Kind::Stream | Kind::Json | Kind::VectorSet => {}
+            Kind::String
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => {}
             Kind::List => {
                 keyspace.list_visit(key, place.index, Direction::Forward, &mut |index, element| {
                     page.offer_element(index, element)

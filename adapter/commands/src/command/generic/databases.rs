@@ -98,6 +98,7 @@ pub(super) fn swapdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     let (one, other) = (in_range(one, MAX_DATABASES)?, in_range(other, MAX_DATABASES)?);
     if one != other {
         keyspace.swap(one, other)?;
+        crate::command::missing_keys::remove_swapped(keyspace, [one, other])?;
     }
     Ok(Reply::OK)
 }

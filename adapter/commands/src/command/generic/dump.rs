@@ -65,6 +65,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
         Kind::Hash => body = encode_hash(keyspace, key)?,
         Kind::Stream => rdb::stream::put(&mut body, keyspace, key)?,
         Kind::VectorSet => rdb::vector_set::put(&mut body, keyspace, key)?,
+        Kind::RedisBloom | Kind::ValkeyBloom => body = rdb::bloom::body(keyspace, key)?,
         Kind::Json => rdb::json::put(&mut body, &json::text(keyspace, key)?),
     }
     Ok(body)
@@ -141,6 +142,7 @@ enum Payload<'a> {
     Stream(Box<rdb::stream::Payload<'a>>),
     Json(json::Text),
     VectorSet(rdb::vector_set::Payload<'a>),
+    Bloom(rdb::bloom::Payload<'a>),
     Other(&'a [u8], Dialect),
 }
 
@@ -153,6 +155,8 @@ impl<'a> Payload<'a> {
             Ok(Self::Json(document))
         } else if let Some(vectors) = rdb::vector_set::Payload::open(body, cluster_version)? {
             Ok(Self::VectorSet(vectors))
+        } else if let Some(filter) = rdb::bloom::Payload::open(body, cluster_version)? {
+            Ok(Self::Bloom(filter))
         } else {
             value::check(body, dialect).map(|()| Self::Other(body, dialect))
         }
@@ -164,6 +168,7 @@ impl<'a> Payload<'a> {
             Self::Stream(stream) => add_stream(keyspace, key, *stream).map(|()| true),
             Self::Json(document) => document.store(keyspace, key).map(|()| true),
             Self::VectorSet(vectors) => vectors.store(keyspace, key).map(|()| true),
+            Self::Bloom(filter) => filter.store(keyspace, key).map(|()| true),
             Self::Other(body, dialect) => decode(keyspace, key, body, dialect),
         }
     }

@@ -30,6 +30,7 @@ pub(crate) use databases::check_databases;
 pub use databases::number_of_database;
 pub(crate) use expire::Condition;
 pub(super) use migrate::keys as keys_of_migrate;
+pub use object::NO_LFU;
 pub(crate) use rdb::functions as function_payload;
 pub(in crate::command) use rdb::version_of as version_of_payload;
 pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};

@@ -11,7 +11,8 @@ use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
 use super::rdb::listpack;
 use crate::command::{Call, arg};
 
-const NO_LFU: Stop = Stop::text(
+/// The reply to `OBJECT FREQ` for a key that exists. A server that counts accesses replaces it.
+pub const NO_LFU: Stop = Stop::text(
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching \
      between policies at runtime LRU and LFU data will take some time to adjust.",
 );
@@ -75,7 +76,7 @@ pub(super) fn encoding(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
         Kind::SortedSet => sorted_set(keyspace, key, &meta)?,
         Kind::Hash => hash(keyspace, key, &meta)?,
         Kind::Stream => "stream",
-        Kind::Json | Kind::VectorSet => "raw",
+        Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => "raw",
     };
     Ok(Reply::bulk(name.as_bytes()))
 }

@@ -61,6 +61,9 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
             keyspace.hash_visit(key, Point(0), &mut add)?;
         }
         Kind::VectorSet => vector::visit_all(keyspace, key, &mut |element| sample.add(element.stored_len()))?,
+        Kind::RedisBloom | Kind::ValkeyBloom => {
+            (sample.count, sample.bytes) = (1, crate::command::bloom::records::PAGE)
+        }
         Kind::Stream => {
             let mut add = |name: &[u8], record: &[u8]| sample.add(name.len() + record.len());
             keyspace.stream_visit(key, &[], &[u8::MAX], Direction::Forward, &mut add)?;

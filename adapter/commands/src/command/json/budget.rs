@@ -2,6 +2,7 @@
 //! requires a new cluster version.
 
 use adapter_api::error::{Outcome, Stop};
+use adapter_api::version::WITH_CHECKED_PATHS;
 
 /// The maximum nesting depth of arrays and objects.
 pub(super) const MAX_DEPTH: usize = 127;
@@ -24,9 +25,15 @@ pub(super) const TOO_MUCH_WORK: Stop =
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     steps: usize,
+    /// Whether the command is from before [`WITH_CHECKED_PATHS`].
+    pub(super) has_old_paths: bool,
 }
 
 impl Budget {
+    pub(super) fn at_version(version: u16) -> Self {
+        Self { steps: 0, has_old_paths: version < WITH_CHECKED_PATHS }
+    }
+
     /// Counts steps, and fails once there are too many.
     pub(super) fn spend(&mut self, steps: usize) -> Outcome<()> {
         self.steps = self.steps.saturating_add(steps);
@@ -54,7 +61,10 @@ mod tests {
             assert_eq!(Budget::default().spend(steps).is_ok(), steps <= MAX_STEPS);
         }
         for bytes in STEP_BYTES - 1..=STEP_BYTES + 1 {
-            assert_eq!(Budget { steps: MAX_STEPS - 1 }.spend_bytes(bytes).is_ok(), bytes < STEP_BYTES);
+            assert_eq!(
+                Budget { steps: MAX_STEPS - 1, ..Budget::default() }.spend_bytes(bytes).is_ok(),
+                bytes < STEP_BYTES
+            );
         }
     }
 }

@@ -23,7 +23,7 @@ fn reading(
     call: &Call<'_>,
     run: fn(&dyn Keyspace, &Call<'_>, &mut Budget) -> Outcome<Reply>,
 ) -> Outcome<Reply> {
-    let mut budget = Budget::default();
+    let mut budget = Budget::at_version(keyspace.cluster_version());
     let reply = run(keyspace, call, &mut budget);
     keyspace.count_work(budget.as_bytes());
     reply
@@ -35,7 +35,7 @@ fn writing(
     call: &Call<'_>,
     run: fn(&mut dyn KeyspaceMut, &Call<'_>, &mut Budget) -> Outcome<Reply>,
 ) -> Outcome<Reply> {
-    let mut budget = Budget::default();
+    let mut budget = Budget::at_version(keyspace.cluster_version());
     let reply = run(keyspace, call, &mut budget);
     keyspace.count_work(budget.as_bytes());
     reply

@@ -26,6 +26,32 @@ fn replies_are_those_of_redisjson() {
 }
 
 #[test]
+fn paths_follow_rfc_9535_and_redisjson_and_old_entries_keep_their_results() {
+    let get = |version: u16, path: &str| {
+        let keyspace = &mut MemoryKeyspace::new(1);
+        run(keyspace, r#"JSON.SET d $ [{"a":[1,2],"n":1},{"a":[3],"n":2},{"n":3}]"#);
+        adapter_api::KeyspaceMut::set_cluster_version(keyspace, version);
+        let reply = run(keyspace, &format!("JSON.GET d {path}.n"));
+        if reply.starts_with('-') { "error".to_owned() } else { reply.replace('\'', "") }
+    };
+    for (path, old, new) in [
+        ("$\t[0]", "error", "[1]"),
+        ("$[?@.a[*]==2]", "error", "[1]"),
+        ("$[?(@.a.*!=2&&@.n<3)]", "error", "[2]"),
+        ("$[?@.n>=$..a[1:]]", "error", "[2,3]"),
+        ("$[?@.a[?@>2]==@.a[0,1],2]", "error", "[2,3]"),
+        ("$[?length(@.a)]", "[]", "error"),
+        ("$[?@[?count(@.*)]]", "[]", "error"),
+        ("$[?length(@.*)<3]", "[]", "error"),
+        ("$[?count(@.a[*])==1]", "[2]", "[2]"),
+        ("$[?@.x==@.y]", "[]", "[]"),
+        ("$[?@.x!=@.y]", "[1,2,3]", "[1,2,3]"),
+    ] {
+        assert_eq!([get(5, path), get(6, path)], [old, new], "{path}");
+    }
+}
+
+#[test]
 fn cases_not_covered_by_the_redisjson_transcript() {
     replay(
         r#"

@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use super::calls::origin_of;
 use crate::acl::User;
 use crate::command::arg::parse_i64;
+use crate::command::dry_run;
 
 const MALFORMED: Stop = Stop::text("ERR malformed raft.script");
 
@@ -111,7 +112,7 @@ impl ScriptContext {
             WITH_CURRENT_PRICES..WITH_ARRAY_METATABLE => CostModel::WithoutArrayMetatable,
             WITH_ARRAY_METATABLE.. => CostModel::Current,
         };
-        Limits { instructions: self.instructions, memory, prices, ..Limits::default() }
+        Limits { instructions: dry_run::budget(self.instructions), memory, prices, ..Limits::default() }
     }
 }
 

@@ -3,7 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::{WITH_CASELESS_FUNCTIONS, WITH_UNCOUNTED_ATTEMPTS};
+use adapter_api::version::{WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_UNCOUNTED_ATTEMPTS};
 use bytes::Bytes;
 use script::{Failed, Library, Script, StateKind};
 
@@ -124,7 +124,8 @@ fn run(
         // The previous script on this thread may have had different limits.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
-        if let (Data::Write(keyspace), Executable::Script(script), WITH_SHARED_STATE..) =
+        if let (Data::Write(keyspace), Executable::Script(script), WITH_SHARED_STATE..)
+        | (Data::ReadInLog(keyspace), Executable::Script(script), WITH_CACHED_READ_SCRIPTS..) =
             (&mut data, &runs, terms.version)
         {
             let record_use = if named == Named::Hash { evaluated::touch } else { evaluated::used };

@@ -36,6 +36,7 @@ mod worker;
 pub use context::{ScriptContext, limit_reads};
 pub use eval::{is_reading_run, is_run};
 pub use functions::library_name;
+pub use scripts::sha_of;
 
 use adapter_api::version::WITH_SHARED_STATE;
 
@@ -57,6 +58,8 @@ const HELP: &str = "Returns helpful text about the different subcommands.";
 pub const SCRIPT: &str = "raft.script";
 /// The internal command that reports whether a script declares `no-writes`.
 pub const READS_ONLY: &str = "raft.reads_only";
+/// The internal command that caches a script as `EVAL` does, without running it.
+pub const CACHE: &str = "raft.cache_script";
 
 /// The commands of this group.
 pub(super) static COMMANDS: &[Spec] = &[
@@ -101,6 +104,9 @@ pub(super) static COMMANDS: &[Spec] = &[
         DEPENDS,
         "Runs a script with what it may use.",
     ),
+    Spec { flags: Flags::INTERNAL, ..Spec::write(CACHE, 2, G, scripts::cache).keys(Keys::None) }
+        .brought_by(adapter_api::version::WITH_CACHED_READ_SCRIPTS)
+        .with(NONE, "7.2.0", "O(N) in the length of the script", "Caches the script of an EVAL_RO."),
     Spec::read(READS_ONLY, -3, G, eval::reads_only).keys(Keys::None).with(
         Flags::INTERNAL,
         "7.2.0",

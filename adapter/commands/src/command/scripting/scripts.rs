@@ -79,17 +79,31 @@ fn add(keyspace: &mut dyn KeyspaceMut, script: &Script, most: u64) -> Outcome<bo
     Ok(true)
 }
 
-/// `SCRIPT LOAD script`
-pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let script = with_worker(|worker| {
-        let parsed = Script::parse(Bytes::copy_from_slice(call.arg(2))).map_err(Failed::Reply);
+fn compile(source: &[u8]) -> Outcome<Script> {
+    with_worker(|worker| {
+        let parsed = Script::parse(Bytes::copy_from_slice(source)).map_err(Failed::Reply);
         let script = worker.settle(parsed)?;
         worker.interpreter.limit(Limits::LOAD);
         let compiled = worker.interpreter.compile(&script);
         worker.settle(compiled)?;
         worker.keep(&script);
         Ok(script)
-    })?;
+    })
+}
+
+/// `raft.cache_script script`
+pub(super) fn cache(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    evaluated::used(keyspace, &compile(call.arg(1))?).map(|()| Reply::OK)
+}
+
+/// The SHA-1 of a script, unless its shebang is invalid.
+pub fn sha_of(source: Bytes) -> Option<Bytes> {
+    Script::parse(source).ok().map(|script| Bytes::copy_from_slice(script.sha()))
+}
+
+/// `SCRIPT LOAD script`
+pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    let script = compile(call.arg(2))?;
     let most = MAX_LOADED + evaluated::count(keyspace)?;
     let is_kept =
         in_database_mut(keyspace, SCRIPTS, |keyspace| match evaluated::contains(keyspace, script.sha())? {

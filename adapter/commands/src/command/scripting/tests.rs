@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::{Batch, CommandBuffer, Reply, version};
 use adapter_memory::MemoryKeyspace;
 
 use super::ScriptContext;
 use super::worker::with_worker;
 use crate::acl::User;
-use crate::command::{ReadBudget, read, run_in_entry};
+use crate::command::{ReadBudget, dry_run, read, run_batch, run_in_entry};
 
 fn keyspace() -> MemoryKeyspace {
     let mut keyspace = MemoryKeyspace::new(1_000_250);
@@ -74,6 +74,23 @@ fn a_script_that_exceeds_a_limit_is_rolled_back() {
     let text = says(call(&mut keyspace, &["EVAL", "redis.call('SET', 'l', 'w') error('no')", "0"]));
     assert!(text.starts_with("ERR user_script:1: no"), "{text}");
     assert_eq!(call(&mut keyspace, &["GET", "l"]).unwrap(), Reply::bulk(b"w"));
+}
+
+#[test]
+fn a_dry_run_has_a_tenth_of_the_instructions_and_the_real_run_all() {
+    let terms = ScriptContext { instructions: 1_000_000, ..ScriptContext::default() }.encode();
+    for (loops, is_dry, completes) in [(50_000, true, true), (200_000, true, false), (200_000, false, true)] {
+        let (mut keyspace, mut commands) = (keyspace(), CommandBuffer::default());
+        let source = format!("for i = 1, {loops} do end redis.call('SET', 'k', 'v')");
+        commands.push(&[b"raft.script", &terms, b"EVAL", source.as_bytes(), b"0"]);
+        let batch = Batch::new(1_000_250, 0, [&commands]).at_version(version::CURRENT);
+        if is_dry {
+            dry_run(&mut keyspace, &batch, || true).unwrap();
+        } else {
+            run_batch(&mut keyspace, &batch, || true).unwrap();
+        }
+        assert_eq!(keyspace.meta(b"k").unwrap().is_some(), completes, "{loops} {is_dry}");
+    }
 }
 
 #[test]

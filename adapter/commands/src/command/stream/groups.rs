@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::version::WITH_BOUNDED_ENTRIES_READ;
 
 use super::Head;
 use super::group::{self, OpenGroup};
@@ -60,6 +61,12 @@ struct Options {
 }
 
 impl Options {
+    fn read_of(&self, keyspace: &dyn Keyspace, head: &Head) -> Option<u64> {
+        self.read.map(|read| {
+            if keyspace.cluster_version() < WITH_BOUNDED_ENTRIES_READ { read } else { read.min(head.added) }
+        })
+    }
+
     fn parse(call: &Call<'_>, creates: bool) -> Outcome<Self> {
         let mut options = Self::default();
         let mut words = call.from(5);
@@ -97,7 +104,8 @@ pub(super) fn create(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     if found.is_some() && Group::find(keyspace, key, name)?.is_some() {
         return Err(BUSY_GROUP);
     }
-    let group = Group { number: head.next_group, last, read: options.read, ..Group::default() };
+    let group =
+        Group { number: head.next_group, last, read: options.read_of(keyspace, &head), ..Group::default() };
     head.next_group += 1;
     head.groups += 1;
     head.save(keyspace, key)?;
@@ -122,7 +130,11 @@ pub(super) fn setid(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
         return Err(text::bad_words("XGROUP", call.arg(1)));
     }
     let last = if call.arg(4) == b"$" { head.last } else { parse_any(call.arg(4), 0)? };
-    Group { last, read: options.read, ..group }.save(keyspace, call.arg(2), call.arg(3))?;
+    Group { last, read: options.read_of(keyspace, &head), ..group }.save(
+        keyspace,
+        call.arg(2),
+        call.arg(3),
+    )?;
     keyspace.notify(Class::Stream, "xgroup-setid", call.arg(2));
     Ok(Reply::OK)
 }

@@ -98,8 +98,8 @@ fn copied_and_restored_streams_equal_the_original() {
 /// A field of `XINFO GROUPS` for the only group of `s`.
 fn of_group(keyspace: &mut MemoryKeyspace, name: &str) -> String {
     let groups = run(keyspace, "XINFO GROUPS s");
-    let (_, value) = groups.split_once(&format!("b\"{name}\"), ")).unwrap_or_else(|| panic!("{groups}"));
-    value.split(')').next().unwrap().to_owned()
+    let (_, value) = groups.split_once(&format!("'{name}' ")).unwrap_or_else(|| panic!("{groups}"));
+    value.split([' ', ']']).next().unwrap().to_owned()
 }
 
 #[test]
@@ -110,11 +110,24 @@ fn entries_read_follows_the_position_despite_deletions_and_entriesread() {
     let entries = ["XADD s 1 f v", "XADD s 2 f v", "XADD s 3 f v"];
     all(&mut keyspace, &entries);
     all(&mut keyspace, &["XGROUP CREATE s g 0", read, "XDEL s 2", read]);
-    assert_eq!(of_group(&mut keyspace, "entries-read"), "Integer(3");
+    assert_eq!(of_group(&mut keyspace, "entries-read"), ":3");
     all(&mut keyspace, &["DEL s"]);
     all(&mut keyspace, &entries);
     all(&mut keyspace, &["XGROUP CREATE s g 0 ENTRIESREAD 3", read]);
-    assert_eq!(of_group(&mut keyspace, "entries-read"), "Integer(1");
+    assert_eq!(of_group(&mut keyspace, "entries-read"), ":1");
+}
+
+#[test]
+fn entries_read_is_limited_to_the_added_entries_from_version_6() {
+    for (version, expected) in [(5, ":7"), (6, ":1")] {
+        let mut keyspace = MemoryKeyspace::new(1);
+        adapter_api::KeyspaceMut::set_cluster_version(&mut keyspace, version);
+        all(&mut keyspace, &["XADD s 1 f v"]);
+        for line in ["XGROUP CREATE s g 0 ENTRIESREAD 7", "XGROUP SETID s g 1 ENTRIESREAD 7"] {
+            all(&mut keyspace, &[line]);
+            assert_eq!(of_group(&mut keyspace, "entries-read"), expected);
+        }
+    }
 }
 
 #[test]
@@ -122,11 +135,11 @@ fn lag_is_the_number_of_unread_entries() {
     let mut keyspace = MemoryKeyspace::new(1);
     let lag = |keyspace: &mut MemoryKeyspace| of_group(keyspace, "lag");
     all(&mut keyspace, &["XGROUP CREATE s g 3 MKSTREAM ENTRIESREAD 5", "XADD s 20 f v"]);
-    assert_eq!(lag(&mut keyspace), "Integer(1");
+    assert_eq!(lag(&mut keyspace), ":1");
     all(&mut keyspace, &["XADD s 21 f v", "XADD s 22 f v", "XREADGROUP GROUP g c COUNT 1 STREAMS s >"]);
-    assert_eq!(lag(&mut keyspace), "Integer(2");
+    assert_eq!(lag(&mut keyspace), ":2");
     all(&mut keyspace, &["XDEL s 21"]);
-    assert_eq!(lag(&mut keyspace), "Null", "nobody can tell");
+    assert_eq!(lag(&mut keyspace), "_", "nobody can tell");
 }
 
 #[test]

@@ -169,3 +169,14 @@ fn the_delivery_count_saturates() {
         assert_eq!(run(&mut keyspace, "XPENDING s g - + 1"), expected);
     }
 }
+
+#[test]
+#[ignore = "needs several GiB of memory"]
+fn an_entry_holds_up_to_one_gibibyte() {
+    let half = vec![0; 1 << 29];
+    let is_added = |size: u64| {
+        let rest = &half[..size as usize - half.len() - 2];
+        write(&mut stream(0), &[b"XADD", b"s", b"1", b"a", &half, b"b", rest], 1).is_ok()
+    };
+    assert_eq!(around(1 << 30).map(is_added), [true, true, false]);
+}

@@ -168,3 +168,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_dot_product_includes_the_components_after_the_last_full_lane() {
+    for len in [31, 32, 33, 63, 64, 65_u16] {
+        let vector: Vec<f32> = (1..=len).map(f32::from).collect();
+        let sum = math::dot(&vector, &math::blob(&vec![2.0; len.into()]));
+        assert_eq!(sum.to_bits(), f32::from(len * (len + 1)).to_bits(), "{len}");
+    }
+}

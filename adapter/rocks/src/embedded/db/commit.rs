@@ -36,7 +36,15 @@ pub(crate) struct Commit {
 
 impl Store {
     /// Writes a batch together with a dirty log entry for what it changes.
-    pub(crate) fn write_tracked(&self, mut batch: WriteBatch, dirty: DirtySet) -> Result<(), StorageError> {
+    pub(crate) fn write_tracked(
+        &self,
+        mut batch: WriteBatch,
+        mut dirty: DirtySet,
+    ) -> Result<(), StorageError> {
+        if let Some(dirty_log) = &self.dirty_log {
+            // A flush takes its segment under the commit lock, after a drain, so its snapshot will include this batch.
+            dirty_log.queue().remove_waiting(&mut dirty);
+        }
         let is_tracked = |dirty_log: &&DirtyLog| !dirty.is_empty() && !dirty_log.is_paused();
         let Some(dirty_log) = self.dirty_log.as_ref().filter(is_tracked) else { return self.write(batch) };
         let number = dirty_log.end();

@@ -158,7 +158,12 @@ impl Record {
         match self.kind {
             _ if self.is_packed => &[],
             Kind::String => &[Family::Chunks],
-            Kind::List | Kind::Stream | Kind::Json | Kind::VectorSet => &[Family::Elements],
+            Kind::List
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => &[Family::Elements],
             Kind::Set => &[Family::Members],
             Kind::SortedSet if self.ranked == 0 => &[Family::Members, Family::Scores],
             Kind::SortedSet if self.ranked == self.len => &[Family::Members, Family::Chunks],
@@ -174,7 +179,13 @@ impl Record {
             Kind::String => Some(Family::Chunks),
             Kind::List => Some(Family::Elements),
             Kind::Hash => Some(Family::Fields),
-            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json | Kind::VectorSet => None,
+            Kind::Set
+            | Kind::SortedSet
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => None,
         }
     }
 

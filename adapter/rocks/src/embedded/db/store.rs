@@ -127,10 +127,14 @@ impl Store {
 
     /// Opens an existing database for writing or for reading.
     pub(crate) fn open_for(dir: &Path, setup: &Setup, access: Access) -> Result<Self, OpenError> {
+        let damaged = |reason: &str| OpenError::Damaged { dir: dir.to_owned(), reason: reason.to_owned() };
+        // RocksDB would report this as an invalid argument.
+        if access == Access::Write && dir.join("CURRENT").try_exists().is_ok_and(|exists| !exists) {
+            return Err(damaged("its file CURRENT does not exist"));
+        }
         let store = Self::open_db(dir, setup, access)?;
         let stored =
             store.db.get(STATE_KEY).map_err(|error| crate::rocksdb_failure::open_error(dir, &error))?;
-        let damaged = |reason: &str| OpenError::Damaged { dir: dir.to_owned(), reason: reason.to_owned() };
         let stored = stored.ok_or_else(|| damaged("it has no state record"))?;
         match State::format(&stored) {
             Some(FORMAT | FORMAT_OF_DATABASES | FORMAT_EXTENDED) => {}

@@ -82,8 +82,8 @@ impl DirtySet {
 
 /// The approximate number of names per segment, and so per flush.
 pub(crate) const SEGMENT_NAMES: usize = 50_000;
-/// Segments kept in memory, besides the last one. The others are read back from the log when their turn comes.
-const SEGMENTS_IN_MEMORY: usize = 2;
+/// The newest segments are kept in memory, and the first. The others are read back from the log when their turn comes.
+const SEGMENTS_IN_MEMORY: usize = 4;
 
 /// A segment of the log.
 #[derive(Debug)]
@@ -181,17 +181,31 @@ impl SegmentQueue {
         }
     }
 
+    /// Removes the names that are waiting in memory already, so that rewriting the same keys builds no backlog. No
+    /// segment may be taken until the changes of `later` are stored.
+    pub(crate) fn remove_waiting(&self, later: &mut DirtySet) {
+        if later.cleared {
+            return;
+        }
+        for waiting in self.segments.iter().filter_map(|segment| segment.dirty.as_ref()) {
+            later.keys.retain(|key, parts| {
+                let Some(known) = waiting.keys.get(key) else { return true };
+                parts.retain(|part| !known.contains(part));
+                !parts.is_empty()
+            });
+        }
+    }
+
     /// Adds the entry just appended to the log.
     pub(crate) fn add(&mut self, later: DirtySet, entry: u64) {
         if later.cleared {
             self.segments.clear();
         }
-        let many = self.segments.len() >= SEGMENTS_IN_MEMORY;
         match self.segments.back_mut() {
             Some(last) if last.is_open() => last.add(later, entry),
-            last => {
-                if let Some(last) = last.filter(|_| many) {
-                    last.dirty = None;
+            _ => {
+                if let Some(older) = self.segments.iter_mut().skip(1).nth_back(SEGMENTS_IN_MEMORY - 1) {
+                    older.dirty = None;
                 }
                 self.segments.push_back(Segment::new(later, entry));
             }
@@ -200,6 +214,12 @@ impl SegmentQueue {
 
     pub(crate) fn clear(&mut self) {
         self.segments.clear();
+    }
+
+    /// A queue that counts this many names, without the cost of logging them.
+    #[cfg(test)]
+    pub(crate) fn of_size(names: usize) -> Self {
+        Self { segments: [Segment { names, ..Segment::new(DirtySet::default(), 0) }].into() }
     }
 }
 
@@ -302,7 +322,7 @@ mod tests {
         assert_eq!(queue.names(), 15 * EACH);
         for number in 0..8 {
             let unloaded_head = queue.unloaded_head();
-            let is_kept = (number as usize) < SEGMENTS_IN_MEMORY - 1 || number == 7;
+            let is_kept = number == 0 || number as usize >= 8 - SEGMENTS_IN_MEMORY;
             assert_eq!(unloaded_head.is_none(), is_kept, "{number}");
             let (dirty, entries) = if number == 7 { (entry(14), 14..15) } else { pair(number * 2) };
             if let Some(range) = unloaded_head {
@@ -314,6 +334,21 @@ mod tests {
             assert_eq!(take(&mut queue), Some((dirty, entries)));
         }
         assert!(take(&mut queue).is_none() && queue.names() == 0);
+    }
+
+    #[test]
+    fn a_name_is_not_logged_again_until_its_segment_is_taken() {
+        let mut queue = SegmentQueue::default();
+        queue.add(dirty(false, &[("a", &[1]), ("b", &[1]), ("c", &[])]), 0);
+        let later = |cleared| dirty(cleared, &[("a", &[1, 2]), ("b", &[1]), ("c", &[]), ("d", &[])]);
+        let logged = |queue: &SegmentQueue, mut later| {
+            queue.remove_waiting(&mut later);
+            later
+        };
+        assert_eq!(logged(&queue, later(false)), dirty(false, &[("a", &[2]), ("d", &[])]));
+        assert_eq!(logged(&queue, later(true)), later(true));
+        queue.take().unwrap();
+        assert_eq!(logged(&queue, later(false)), later(false));
     }
 
     #[test]

@@ -25,6 +25,12 @@ pub(crate) struct Placement {
     pub(crate) pending_op: Option<ListOp>,
 }
 
+impl Placement {
+    /// For a key under which the remote storage may hold anything. No content has this version.
+    pub(crate) const UNKNOWN: Self =
+        Self { version: u64::MAX, kind: Kind::String, head: 0, len: 0, upto: None, pending_op: None };
+}
+
 /// An operation on a list's ends. The remote list's length shows how much of it was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ListOp {

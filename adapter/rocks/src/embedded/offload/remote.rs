@@ -71,7 +71,13 @@ impl ContentId {
             Kind::Hash => Part::Field(self.version, Bytes::copy_from_slice(split_member_key(stored)?.1)),
             Kind::String => Part::Piece(self.version, split_place_key(stored)?),
             Kind::List => Part::Element(self.version, split_place_key(stored)?),
-            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json | Kind::VectorSet => {
+            Kind::Set
+            | Kind::SortedSet
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => {
                 return Err(damaged("a value of a type that has none"));
             }
         };

@@ -108,9 +108,12 @@ fn copy_of(dir: &Path) -> TempDir {
 
 fn copy_into(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
-    let mut entries: Vec<_> = std::fs::read_dir(from).unwrap().map(Result::unwrap).collect();
-    entries.sort_by_key(|entry| !entry.file_name().to_string_lossy().starts_with("MANIFEST"));
-    for entry in entries {
+    let list = |manifests: bool| {
+        let entries = std::fs::read_dir(from).unwrap().map(Result::unwrap);
+        entries.filter(move |entry| entry.file_name().to_string_lossy().starts_with("MANIFEST") == manifests)
+    };
+    // The other files are listed after the manifest is copied, because a compaction may add one meanwhile.
+    for entry in [true, false].into_iter().flat_map(list) {
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
             copy_into(&entry.path(), &target);

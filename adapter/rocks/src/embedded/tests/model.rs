@@ -192,7 +192,9 @@ fn fill(keyspace: &mut dyn KeyspaceMut, key: &[u8], count: u8) -> String {
             Kind::Set => said(keyspace.set_put(key, &[n])),
             Kind::SortedSet => said(keyspace.zset_put(key, &[n], f64::from(n % 7))),
             Kind::List => said(keyspace.list_push(key, end(n % 3 == 0), &[n])),
-            Kind::Stream | Kind::Json | Kind::VectorSet => said(keyspace.stream_put(key, &[n], &[n])),
+            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
+                said(keyspace.stream_put(key, &[n], &[n]))
+            }
             Kind::String => String::new(),
         })
         .collect()
@@ -207,7 +209,9 @@ fn drain(keyspace: &mut dyn KeyspaceMut, key: &[u8], count: u8) -> String {
             Kind::Set => said(keyspace.set_remove(key, &[n])),
             Kind::SortedSet => said(keyspace.zset_remove(key, &[n])),
             Kind::List => said(keyspace.list_pop(key, end(n % 3 == 0))),
-            Kind::Stream | Kind::Json | Kind::VectorSet => said(keyspace.stream_remove(key, &[n])),
+            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
+                said(keyspace.stream_remove(key, &[n]))
+            }
             Kind::String => String::new(),
         })
         .collect()
@@ -280,7 +284,7 @@ fn dump_key(keyspace: &dyn Keyspace, key: &[u8], out: &mut Vec<String>) {
             let _ = note(said(keyspace.zset_rank(key, 2.0, &[100])));
             let _ = note(said(keyspace.zset_select(key, 70)));
         }
-        Kind::Stream | Kind::Json | Kind::VectorSet => {
+        Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
             let mut visit = |name: &[u8], record: &[u8]| note(format!("{name:?} {record:?}"));
             for direction in [Direction::Forward, Direction::Backward] {
                 keyspace.stream_visit(key, &[], &[0xff, 1], direction, &mut visit).unwrap();

@@ -14,7 +14,7 @@ use redis_protocol::resp2::types::BytesFrame;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::error::RequestError;
 use super::limits::{LARGE_REPLY_LOCAL, SAFE_REPLY, SAFE_REPLY_LOCAL};
@@ -23,8 +23,12 @@ use super::request::Request;
 
 /// Timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often Kiwi is pinged during a slow request.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
 /// Larger than any reply we ask for: a peer that sends more is not Kiwi.
 const MAX_REPLY: usize = 64 << 20;
+/// A connection frees its buffer after a longer reply. The pool would otherwise keep one for each connection.
+const MAX_IDLE_BUFFER: usize = 16 << 10;
 
 /// Kiwi's address, credentials and limits.
 #[derive(Clone, Debug)]
@@ -114,6 +118,25 @@ impl Client {
         replies.pop().ok_or_else(|| self.no_answer("no reply"))
     }
 
+    /// Sends a request whose duration cannot be estimated. A busy Kiwi still answers `PING`, and a hung one does not.
+    pub(crate) async fn call_slow(&self, request: Request) -> Result<BytesFrame, RequestError> {
+        let pinging = async {
+            loop {
+                sleep(PING_INTERVAL).await;
+                // All connections of the pool may be waiting behind the slow request.
+                if let Ok(mut connection) = self.connect().await
+                    && self.exchange(&mut connection, Request::new(&[b"PING"])).await.is_ok()
+                {
+                    self.liveness.heard();
+                }
+            }
+        };
+        tokio::select! {
+            reply = self.call(request) => reply,
+            never = pinging => never,
+        }
+    }
+
     /// Closes idle connections: the process they lead to may be gone.
     pub(crate) fn reset(&self) {
         self.idle().clear();
@@ -192,8 +215,11 @@ impl Connection {
         loop {
             let decoded = decode_bytes_mut(&mut self.input)
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-            if let Some((frame, ..)) = decoded {
+            if let Some((frame, len, _)) = decoded {
                 if self.input.is_empty() {
+                    if len > MAX_IDLE_BUFFER {
+                        self.input = BytesMut::new();
+                    }
                     return Ok(frame);
                 }
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "it sent more replies than requests"));
@@ -204,6 +230,27 @@ impl Connection {
             if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[tokio::test]
+    async fn an_incomplete_reply_is_refused_only_above_the_limit() {
+        use io::ErrorKind::{InvalidData, UnexpectedEof};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for (len, kind) in around(MAX_REPLY).into_iter().zip([UnexpectedEof, UnexpectedEof, InvalidData]) {
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            let (mut server, _) = listener.accept().await.unwrap();
+            let mut reply = format!("${}\r\n", 2 * MAX_REPLY).into_bytes();
+            reply.resize(len, b'x');
+            tokio::spawn(async move { server.write_all(&reply).await });
+            let mut connection = Connection { stream, input: BytesMut::new() };
+            assert_eq!(connection.exchange(&Bytes::new()).await.unwrap_err().kind(), kind);
         }
     }
 }

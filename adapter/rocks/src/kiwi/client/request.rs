@@ -127,4 +127,13 @@ mod tests {
         assert_eq!(around(SAFE_ARGS).map(|args| requests(&vec![1; args - 1])), [1, 1, 2]);
         assert_eq!(around(SAFE_BYTES).map(|bytes| requests(&[bytes - 4, 1])), [1, 1, 2]);
     }
+
+    #[test]
+    fn a_request_takes_the_full_share_from_either_limit() {
+        assert_eq!(
+            around(SAFE_ARGS).map(|count| Request::new(&vec![&b""[..]; count]).share_of(16)),
+            [15, 16, 16]
+        );
+        assert_eq!(around(SAFE_BYTES).map(|len| Request::new(&[&vec![0; len]]).share_of(16)), [15, 16, 16]);
+    }
 }

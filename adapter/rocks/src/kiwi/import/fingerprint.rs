@@ -119,3 +119,17 @@ async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
     let (read, ()) = tokio::join!(scanner.key(kind, key.clone(), Some(sender)), hash);
     read.map(|_| (kind, key, content))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn only_sets_above_the_limit_are_verified_by_lookups() {
+        assert_eq!(
+            around(MAX_LISTED_MEMBERS).map(|len| KeyContent::of_large_set(len).is_some()),
+            [false, false, true]
+        );
+    }
+}

@@ -118,7 +118,13 @@ impl Scanner {
             Kind::Hash => "HSCAN",
             Kind::Set => "SSCAN",
             Kind::SortedSet => "ZRANGEBYSCORE",
-            Kind::List | Kind::String | Kind::Stream | Kind::Json | Kind::VectorSet => "LRANGE",
+            Kind::List
+            | Kind::String
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => "LRANGE",
         };
         let request = match kind {
             _ if !is_indexed(kind) => Request::new(&[name.as_bytes(), key, from, b"COUNT", size]),

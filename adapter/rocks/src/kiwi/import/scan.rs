@@ -128,7 +128,7 @@ impl Scanner {
             Kind::Hash => "HLEN",
             Kind::VectorSet => "VCARD",
             // Unreachable: these types are not in `KINDS`.
-            Kind::Stream | Kind::Json => "XLEN",
+            Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
         self.progress.add_key();

@@ -58,9 +58,7 @@ impl Scanner {
             survey.obstacles.extend(self.unsupported_keys().await?.iter().map(ImportError::to_string));
         }
         survey.obstacles.sort_unstable();
-        if let Some(more @ 1..) = survey.obstacles.len().checked_sub(MAX_LISTED) {
-            survey.obstacles.splice(MAX_LISTED.., [format!("and {more} more keys")]);
-        }
+        abridge(&mut survey.obstacles);
         Ok(survey)
     }
 }
@@ -75,4 +73,26 @@ fn add(survey: &mut ImportSurvey, checked: Result<u64, ImportError>) -> Result<(
         Err(error) => return Err(error),
     }
     Ok(())
+}
+
+fn abridge(obstacles: &mut Vec<String>) {
+    if let Some(more @ 1..) = obstacles.len().checked_sub(MAX_LISTED) {
+        obstacles.splice(MAX_LISTED.., [format!("and {more} more keys")]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn obstacles_past_the_limit_are_counted() {
+        let last = |count: usize| {
+            let mut obstacles = (1..=count).map(|number| number.to_string()).collect();
+            abridge(&mut obstacles);
+            obstacles.pop().unwrap()
+        };
+        assert_eq!(around(MAX_LISTED).map(last), ["999", "1000", "and 1 more keys"]);
+    }
 }

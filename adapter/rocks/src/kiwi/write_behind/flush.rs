@@ -120,9 +120,7 @@ impl Worker {
     /// Empties Kiwi and marks it as this node's.
     fn empty_kiwi(&self, store: &Store, state: &mut WorkerState) -> Result<(), FlushError> {
         // Kiwi removes its keys one by one.
-        let working = self.client.liveness().allow(self.client.timeout());
-        self.runtime.block_on(self.client.call(Request::new(&[b"FLUSHALL"])))?;
-        drop(working);
+        self.runtime.block_on(self.client.call_slow(Request::new(&[b"FLUSHALL"])))?;
         failpoint::reached("kiwi-emptied");
         self.control.refilled_keys.store(0, Ordering::Relaxed);
         store.clear_placements()?;

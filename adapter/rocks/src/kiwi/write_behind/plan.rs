@@ -59,7 +59,7 @@ pub(crate) struct Plan {
     pub(crate) throttled: usize,
     /// The lists that are cheaper to write anew than to extend at their heads.
     pub(crate) renewals: Vec<Vec<u8>>,
-    /// Placements with the list operations about to be sent.
+    /// Placements that hold wherever the flush is interrupted. They are durable before anything is sent.
     pub(crate) pending_ops: Vec<(Vec<u8>, Option<Placement>)>,
     /// Placements after the flush.
     pub(crate) placements: Vec<(Vec<u8>, Option<Placement>)>,
@@ -130,6 +130,12 @@ impl<'c, 's> Planner<'c, 's> {
         is_admitted
     }
 
+    /// Records that a key is about to be deleted or replaced. By the time an interrupted flush is repeated, the key may
+    /// match its old placement again.
+    fn invalidate(&mut self, key: &[u8]) {
+        self.plan.pending_ops.push((key.to_vec(), Some(Placement::UNKNOWN)));
+    }
+
     pub(crate) fn finish(mut self) -> Plan {
         for request in self.sets.finish().into_iter().chain(self.deletes.finish()) {
             self.plan.jobs.push(Job::ordered(vec![request]));
@@ -154,6 +160,7 @@ impl<'c, 's> Planner<'c, 's> {
             KeyState::Missing => {
                 self.deletes.push(&[key]);
                 if placement.is_some() {
+                    self.invalidate(key);
                     self.plan.placements.push((key.to_vec(), None));
                 }
                 Ok(())
@@ -166,9 +173,12 @@ impl<'c, 's> Planner<'c, 's> {
             KeyState::Content { kind, version, head, len, packed } => {
                 let same = placement.filter(|placement| placement.version == version && !has_moved);
                 let content = Content { key, kind, version, head, len, packed };
+                if same.is_none() {
+                    self.invalidate(key);
+                }
                 match (kind, same) {
-                    (Kind::Stream | Kind::Json | Kind::VectorSet, Some(_)) => Ok(()),
-                    (Kind::Stream | Kind::Json | Kind::VectorSet, None) => {
+                    (_, Some(_)) if kind.has_records() => Ok(()),
+                    (_, None) if kind.has_records() => {
                         self.keep_here(key, kind, version);
                         Ok(())
                     }
@@ -181,7 +191,7 @@ impl<'c, 's> Planner<'c, 's> {
         }
     }
 
-    /// Streams, JSON documents and vector sets stay in the index, so this only deletes the key from Kiwi.
+    /// Types with records stay in the index, so this only deletes the key from Kiwi.
     fn keep_here(&mut self, key: &[u8], kind: Kind, version: u64) {
         self.deletes.push(&[key]);
         let placement = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };
@@ -190,6 +200,7 @@ impl<'c, 's> Planner<'c, 's> {
 
     fn add_short(&mut self, key: &[u8], value: Vec<u8>, replaces: bool) {
         if replaces {
+            self.invalidate(key);
             // Kiwi's MSET does not replace other types.
             let requests = vec![Request::new(&[b"DEL", key]), Request::new(&[b"SET", key, &value])];
             self.plan.jobs.push(Job::ordered(requests));
@@ -303,6 +314,25 @@ mod tests {
             commit(&store, |txn| txn.remove(b"k").and_then(|_| txn.hash_put(b"k", b"f", &vec![b'v'; len])));
             assert_eq!(is_evicted(), expected, "{len}");
         }
+    }
+
+    #[test]
+    fn a_key_is_written_anew_after_any_interrupted_replacement() {
+        let (_dir, store) = new_store();
+        let first =
+            |placement| plan(&store, |planner| planner.add(b"k", placement, DirtyParts::new()).unwrap());
+        let invalidates =
+            |placement| first(placement).pending_ops == [(b"k".to_vec(), Some(Placement::UNKNOWN))];
+        put_list(&store, 3, 9);
+        let placed = first(None).placements.remove(0).1.unwrap();
+        assert_eq!(first(Some(Placement::UNKNOWN)).flushed.len(), 3);
+        assert!(invalidates(None) && !invalidates(Some(placed.clone())));
+        // All elements on Kiwi were popped, and later pushes can take their positions.
+        assert!(invalidates(Some(Placement { head: placed.head + 3, ..placed.clone() })));
+        commit(&store, |txn| txn.remove(b"k"));
+        assert!(invalidates(Some(placed.clone())) && !invalidates(None));
+        commit(&store, |txn| txn.put_string(b"k", b"v", None));
+        assert!(invalidates(Some(placed)) && !invalidates(None));
     }
 
     #[test]

@@ -21,12 +21,13 @@ use crate::embedded::offload::flush_batch::{FlushBatch, KeyState};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::worker_state::Refill;
 use crate::kiwi::client::{Request, RequestError};
+use crate::kiwi::compatibility::Capabilities;
 use crate::kiwi::ownership;
 
 impl Worker {
     /// Takes over the adopted data, unless clients may have changed the index by now: then Kiwi is emptied and
     /// refilled. May be repeated after any failure.
-    pub(super) fn take_over(&self) -> Result<(), FlushError> {
+    pub(super) fn take_over(&self, capabilities: Capabilities) -> Result<(), FlushError> {
         let store = self.index.store();
         if !self.is_fully_loaded() {
             return Ok(());
@@ -47,6 +48,8 @@ impl Worker {
         let mut state = store.worker_state()?;
         self.runtime.block_on(ownership::set(&self.client, &state))?;
         failpoint::reached("adoption-marked");
+        // Saving this state opens the data to clients, which must be able to fetch the elements that are evicted below.
+        self.report_up(capabilities);
         state.refill = Some(Refill { emptied: true, from: Vec::new() });
         state.extra.has_all_values = false;
         store.set_worker_state(&state)?;
@@ -123,6 +126,6 @@ fn placement_of(state: &KeyState) -> Option<Placement> {
         Kind::Hash | Kind::String => {
             Some(Placement { upto: Some(version_start(version).into_vec()), ..whole })
         }
-        Kind::Stream | Kind::Json | Kind::VectorSet => None,
+        Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => None,
     }
 }

@@ -16,9 +16,10 @@ use super::rewrite_budget::RewriteBudget;
 use super::{Control, InlineLimits};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
+use crate::embedded::offload::dirty_log::SEGMENT_NAMES;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::kiwi::client::{Client, RequestError};
-use crate::kiwi::compatibility;
+use crate::kiwi::compatibility::{self, Capabilities};
 use crate::kiwi::connection_state::{ConnectionState, LossReport};
 use crate::kiwi::fetcher::Fetcher;
 use crate::kiwi::list_locks::ListLocks;
@@ -121,6 +122,13 @@ impl Worker {
         }
     }
 
+    pub(super) fn report_up(&self, capabilities: Capabilities) {
+        let up = ConnectionState::Up(capabilities);
+        if self.connection.send_replace(up.clone()) != up {
+            tracing::info!(address = self.client.address(), "the storage is connected");
+        }
+    }
+
     fn is_stopping(&self) -> bool {
         self.control.stopping.load(Ordering::Acquire)
     }
@@ -136,12 +144,9 @@ impl Worker {
         let is_adopted = self.verify_ownership()?;
         let capabilities = self.runtime.block_on(compatibility::probe(&self.client))?;
         if is_adopted {
-            self.take_over()?;
+            self.take_over(capabilities)?;
         }
-        let up = ConnectionState::Up(capabilities);
-        if self.connection.send_replace(up.clone()) != up {
-            tracing::info!(address = self.client.address(), "the storage is connected");
-        }
+        self.report_up(capabilities);
         let mut session = Session {
             instances: capabilities.instances,
             budget: RewriteBudget::new(Instant::now()),
@@ -160,6 +165,10 @@ impl Worker {
             if verified_at.elapsed() >= IDLE_CHECK {
                 self.verify_ownership()?;
                 self.cache.unpin_expired();
+                // Not during a refill or with a backlog, when many more evictions follow.
+                if store.dirty_names() < SEGMENT_NAMES && store.worker_state()?.refill.is_none() {
+                    self.index.reclaim_evicted();
+                }
                 verified_at = Instant::now();
             }
             if let Some(pass) = restoring.take() {

@@ -124,3 +124,35 @@ fn retention_deletes_only_our_files_that_no_kept_backup_needs() {
     let name = listed["timeline"].as_str().unwrap();
     assert_restores(&archive, &format!("--timeline {name} --base {}", oldest(&archive)), &latest);
 }
+
+#[test]
+fn a_test_restore_finds_a_damaged_backup() {
+    tests::engine::on_each(|engine| {
+        let archive = Archive::new().with("verify_interval", "1s");
+        let mut cluster = Cluster::prepare(&[engine], &archive.settings(&[])).with_http();
+        cluster.launch_all();
+        wait_for("a test restore", || metric(&cluster, 0, "last_verified_timestamp_seconds") > 1e9);
+        let is_failing = || {
+            ask::<String>(&mut cluster.connect(0), "RAFT.STATUS CONDITIONS")
+                .unwrap()
+                .contains("restore-check-failed")
+        };
+        let backup = &files(&files(&archive.root())[0].join("backups"))[0];
+        let bytes = fs::read(backup).unwrap();
+        fs::write(backup, &bytes[..bytes.len() - 1]).unwrap();
+        wait_for("the failure", is_failing);
+        fs::write(backup, bytes).unwrap();
+        wait_for("a success", || !is_failing());
+    });
+}
+
+#[test]
+fn restore_takes_the_passphrase_from_the_configuration() {
+    let archive = Archive::new().encrypted("a passphrase for the test").with("log_interval", "0s");
+    let cluster = Cluster::start_with(&[Embedded], &archive.settings(&[]));
+    wait_for_backup(&mut cluster.connect(0));
+    let backup = &files(&files(&archive.root())[0].join("backups"))[0];
+    let output = archive
+        .run(&format!("restore {} --cluster-enabled false --node-data-dir restored", backup.display()));
+    assert!(output.status.success(), "{output:?}");
+}

@@ -4,7 +4,7 @@ use adapter_api::error::Outcome;
 use serde_json::{Number, Value};
 
 use super::BAD_FORMAT;
-use super::module::{DOUBLE, END, SIGNED, STRING, UNSIGNED};
+use super::module::{self, END, SIGNED, UNSIGNED};
 use super::reader::Source;
 
 const NULL: u64 = 1;
@@ -51,9 +51,7 @@ fn scalar<'a>(kind: u64, source: &mut impl Source<'a>) -> Outcome<Value> {
         TEXT => string(source)?.into(),
         BOOLEAN => string(source)?.starts_with('1').into(),
         INTEGER => integer(source)?.cast_signed().into(),
-        FLOAT if source.count()? == DOUBLE => {
-            Number::from_f64(source.binary_score()?).ok_or(BAD_FORMAT)?.into()
-        }
+        FLOAT => Number::from_f64(module::double(source)?).ok_or(BAD_FORMAT)?.into(),
         _ => return Err(BAD_FORMAT),
     })
 }
@@ -64,8 +62,7 @@ fn integer<'a>(source: &mut impl Source<'a>) -> Outcome<u64> {
 }
 
 fn string<'a>(source: &mut impl Source<'a>) -> Outcome<String> {
-    require(source.count()? == STRING)?;
-    String::from_utf8(source.string()?.into_owned()).map_err(|_| BAD_FORMAT)
+    String::from_utf8(module::string(source)?.into_owned()).map_err(|_| BAD_FORMAT)
 }
 
 fn require(condition: bool) -> Outcome<()> {

@@ -129,4 +129,12 @@ mod tests {
             assert_eq!(copied, len.checked_sub(WINDOW).map(|at| text[at..at + 3].to_vec()));
         }
     }
+
+    #[test]
+    fn the_ratio_limit_admits_the_best_compression() {
+        let input = [&b"\x00a"[..], &b"\xe0\xff\x00".repeat(1000)].concat();
+        assert_eq!(decompress(&input, 264_001), Some(vec![b'a'; 264_001]));
+        let limit = input.len() as u64 * MAX_RATIO;
+        assert!((limit - 1..=limit + 1).all(|len| decompress(&input, len).is_none()));
+    }
 }

@@ -9,6 +9,7 @@
 //! RDB files with the same decoders. Input is untrusted: no length is used for an allocation before its bytes have
 //! arrived. Source of the format: Redis's `rdb.h`, `rdb.c`.
 
+pub mod bloom;
 pub mod crc64;
 pub mod dialect;
 pub mod functions;
@@ -16,10 +17,12 @@ pub(super) mod intset;
 pub mod json;
 mod json_tree;
 pub(super) mod listpack;
+pub mod long_string;
 pub mod lzf;
 pub mod module;
 mod packed;
 pub mod reader;
+pub mod redis_6;
 pub mod stream;
 pub mod stream_commands;
 pub mod stream_decoder;
@@ -82,7 +85,7 @@ pub mod types {
     /// Since Redis 7.2.
     pub(in super::super) const SET_LISTPACK: u8 = 20;
     /// Streams of Redis 5.
-    pub(in super::super) const STREAM: u8 = 15;
+    pub const STREAM: u8 = 15;
     /// Streams of Redis 7.0: with the count of added entries and the maximum deleted ID.
     pub const STREAM_2: u8 = 19;
     /// Streams of Redis 7.2: with the active time of consumers.
@@ -127,11 +130,15 @@ pub(in crate::command) fn version_of(payload: &[u8]) -> u16 {
 }
 
 /// Adds the footer.
-pub(super) fn seal(mut body: Vec<u8>) -> Bytes {
+pub(super) fn seal(body: Vec<u8>) -> Bytes {
     let version = match body.first() {
         Some(&types::HASH_TIMED) => NEWEST_VERSION,
         _ => WRITTEN_VERSION,
     };
+    seal_as(body, version)
+}
+
+fn seal_as(mut body: Vec<u8>, version: u16) -> Bytes {
     body.extend_from_slice(&version.to_le_bytes());
     let crc = crc64::checksum(&body);
     body.extend_from_slice(&crc.to_le_bytes());

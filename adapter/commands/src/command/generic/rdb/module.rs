@@ -10,6 +10,7 @@
 use adapter_api::error::Outcome;
 
 use super::reader::Source;
+use super::writer::{put_length, put_score, put_string};
 use super::{BAD_FORMAT, Element};
 
 /// Redis 8.6 puts this opcode and the metadata of modules in front of a value's type.
@@ -85,4 +86,33 @@ pub fn skip_key_metadata<'a>(source: &mut impl Source<'a>) -> Outcome<()> {
         skip_fields(source)?;
     }
     Ok(())
+}
+
+pub(super) fn number<'a>(source: &mut impl Source<'a>) -> Outcome<u64> {
+    if source.count()? == UNSIGNED { source.count() } else { Err(BAD_FORMAT) }
+}
+
+pub(super) fn string<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
+    if source.count()? == STRING { source.string() } else { Err(BAD_FORMAT) }
+}
+
+pub(super) fn put_numbers(out: &mut Vec<u8>, numbers: impl IntoIterator<Item = u64>) {
+    for number in numbers {
+        put_length(out, UNSIGNED);
+        put_length(out, number);
+    }
+}
+
+pub(super) fn put_field(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_length(out, STRING);
+    put_string(out, bytes);
+}
+
+pub(super) fn double<'a>(source: &mut impl Source<'a>) -> Outcome<f64> {
+    if source.count()? == DOUBLE { source.binary_score() } else { Err(BAD_FORMAT) }
+}
+
+pub(super) fn put_double(out: &mut Vec<u8>, number: f64) {
+    put_length(out, DOUBLE);
+    put_score(out, number);
 }

@@ -30,6 +30,8 @@ pub struct StreamEncoder {
     groups: BTreeMap<u64, (Vec<u8>, Group)>,
     has_ended_entries: bool,
     omits_entries: bool,
+    /// Whether to write type 15 instead, which lacks the counters of Redis 7.
+    pub is_for_redis_6: bool,
     open: Option<GroupEncoder>,
     /// Whether old and new servers pack one of the values differently.
     pub is_version_specific: bool,
@@ -63,6 +65,7 @@ impl StreamEncoder {
             groups: BTreeMap::new(),
             has_ended_entries: false,
             omits_entries: false,
+            is_for_redis_6: false,
             open: None,
             is_version_specific: false,
             is_idempotent: false,
@@ -128,8 +131,12 @@ impl StreamEncoder {
             self.end_node(out)?;
             let Head { len, first, last, max_deleted, added, .. } = self.head;
             put_length(out, len);
-            [last, first, max_deleted].into_iter().for_each(|id| put_id(out, id));
-            put_length(out, added);
+            put_id(out, last);
+            if !self.is_for_redis_6 {
+                put_id(out, first);
+                put_id(out, max_deleted);
+                put_length(out, added);
+            }
             put_length(out, self.groups.len() as u64);
         }
         Ok(())
@@ -143,7 +150,9 @@ impl StreamEncoder {
             let (name, group) = self.groups.remove(&number).ok_or_else(corrupt)?;
             put_string(out, &name);
             put_id(out, group.last);
-            put_length(out, group.read.unwrap_or(u64::MAX));
+            if !self.is_for_redis_6 {
+                put_length(out, group.read.unwrap_or(u64::MAX));
+            }
             put_length(out, group.pending);
             self.open = Some(GroupEncoder {
                 number,

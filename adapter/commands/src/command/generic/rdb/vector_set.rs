@@ -14,9 +14,9 @@ use adapter_api::keyspace::{Flow, Keyspace, KeyspaceMut};
 use adapter_api::version::WITH_VECTOR_SETS;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::module::{END, ModuleType, STRING, UNSIGNED};
+use super::module::{END, ModuleType, number, put_field, put_numbers, string};
 use super::reader::{Reader, Source};
-use super::writer::{put_length, put_string};
+use super::writer::put_length;
 use super::{BAD_FORMAT, Element as Field, types};
 use crate::command::vector::math::{self, Quantized};
 use crate::command::vector::{Element, Layout, Quantization, VectorSet, graph, visit_all};
@@ -213,24 +213,4 @@ fn matrix(Layout { dimension, input_dimension, .. }: Layout) -> impl Iterator<It
     (0..dimension).flat_map(move |row| {
         (0..input_dimension).map(move |column| math::projection_entry(row, column, input_dimension))
     })
-}
-
-fn number<'a>(source: &mut impl Source<'a>) -> Outcome<u64> {
-    if source.count()? == UNSIGNED { source.count() } else { Err(BAD_FORMAT) }
-}
-
-fn string<'a>(source: &mut impl Source<'a>) -> Outcome<Field<'a>> {
-    if source.count()? == STRING { source.string() } else { Err(BAD_FORMAT) }
-}
-
-fn put_numbers(out: &mut Vec<u8>, numbers: impl IntoIterator<Item = u64>) {
-    for number in numbers {
-        put_length(out, UNSIGNED);
-        put_length(out, number);
-    }
-}
-
-fn put_field(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_length(out, STRING);
-    put_string(out, bytes);
 }

@@ -61,7 +61,16 @@ fn reply(rows: Vec<Option<Bytes>>) -> Reply {
 fn rows(keyspace: &dyn Keyspace, key: &[u8], options: &Options<'_>) -> Outcome<Vec<Option<Bytes>>> {
     let metas = gather([Some(key), options.store].into_iter().flatten().map(|key| keyspace.meta(key)))?;
     let Some(meta) = metas[0] else { return Ok(Vec::new()) };
-    if matches!(meta.kind, Kind::String | Kind::Hash | Kind::Stream | Kind::Json | Kind::VectorSet) {
+    if matches!(
+        meta.kind,
+        Kind::String
+            | Kind::Hash
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom
+    ) {
         return Err(text::WRONG_TYPE);
     }
     // Stored and script results must be deterministic, so Redis sorts a set even with `BY nosort`.

@@ -79,6 +79,7 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
             Kind::SortedSet => ours.zset_put(key, name, f64::from(number) / 3.0).map(drop).unwrap(),
             Kind::Hash => ours.hash_put(key, name, b"value").map(drop).unwrap(),
             Kind::Stream => drop(command::write(ours, &[b"XADD", key, b"*", name, b"value"], 1).unwrap()),
+            Kind::RedisBloom | Kind::ValkeyBloom => unreachable!("Bloom filters have their own tests"),
             Kind::VectorSet => {
                 drop(command::write(ours, &[b"VADD", key, b"VALUES", b"1", b"1", name], 1).unwrap())
             }

@@ -5,6 +5,7 @@
 //! | `.first-name`, `.0` | `['first-name']`, `['0']` |
 //! | `.[0]` | `[0]` |
 //! | `a =~ b` | `search(a, b)` |
+//! | `@.* == b`, which holds if it does for any value | `value(@[*][0:0:0]) == b`; the empty slice is a marker |
 //! | a control character in a string | its escape |
 //!
 //! The RFC's integers end at 2^53, so each number in a filter is replaced by its index in a list.
@@ -31,6 +32,8 @@ struct Level {
     operand: usize,
     /// Whether a `search(` is still open.
     is_searching: bool,
+    /// Whether the operand follows a comparison operator.
+    is_compared: bool,
 }
 
 struct Rewriter<'a> {
@@ -39,16 +42,21 @@ struct Rewriter<'a> {
     numbers: Vec<Value>,
     level: Level,
     outer: Vec<Level>,
+    marks_operands: bool,
+    /// Where the last token that can select several values starts in the output.
+    plural: usize,
 }
 
 /// The path in standard syntax, and its numbers; none if it is malformed.
-pub(super) fn to_standard(path: &str) -> Option<(String, Vec<Value>)> {
+pub(super) fn to_standard(path: &str, marks_operands: bool) -> Option<(String, Vec<Value>)> {
     let mut rewriter = Rewriter {
         input: path.chars().peekable(),
         output: String::new(),
         numbers: Vec::new(),
         level: Level::default(),
         outer: Vec::new(),
+        marks_operands,
+        plural: 0,
     };
     while let Some(first) = rewriter.input.next() {
         rewriter.token(first)?;
@@ -58,6 +66,9 @@ pub(super) fn to_standard(path: &str) -> Option<(String, Vec<Value>)> {
 
 impl Rewriter<'_> {
     fn token(&mut self, first: char) -> Option<()> {
+        if matches!((first, self.input.peek()), ('*' | ':' | '?', _) | ('.', Some('.' | '*'))) {
+            self.plural = self.output.len();
+        }
         match first {
             '\'' | '"' => self.string(first)?,
             '.' => self.member()?,
@@ -65,7 +76,7 @@ impl Rewriter<'_> {
                 self.output.push(first);
                 let (is_parenthesized, operand) = (first == '(', self.output.len());
                 let inner =
-                    Level { is_parenthesized, is_filter: is_parenthesized, operand, is_searching: false };
+                    Level { is_parenthesized, is_filter: is_parenthesized, operand, ..Level::default() };
                 self.outer.push(std::mem::replace(&mut self.level, inner));
             }
             ']' | ')' => {
@@ -78,12 +89,18 @@ impl Rewriter<'_> {
             }
             ',' => {
                 self.separator(first);
+                self.plural = self.output.len() - 1;
                 // Another argument of a call, or another selector.
                 self.level.is_filter = self.level.is_parenthesized;
             }
             '&' | '|' => self.separator(first),
             '!' if self.input.peek() != Some(&'=') => self.separator(first),
             '=' if self.input.next_if_eq(&'~').is_some() => self.search()?,
+            '=' | '!' | '<' | '>' if self.marks_operands => {
+                self.mark_operand();
+                self.output.push(first);
+                (self.level.operand, self.level.is_compared) = (self.output.len(), true);
+            }
             '-' | '0'..='9' if self.level.is_filter => self.number(first)?,
             ' ' | '\t' | '\n' | '\r' if self.output.ends_with(' ') => {}
             ' ' | '\t' | '\n' | '\r' => self.output.push(' '),
@@ -92,8 +109,23 @@ impl Rewriter<'_> {
         Some(())
     }
 
+    /// Rewrites the operand that ends here, if it is a query for several values.
+    fn mark_operand(&mut self) {
+        let start = self.level.operand;
+        if self.level.is_filter
+            && self.plural > start
+            && self.output[start..].trim_start().starts_with(['@', '$'])
+        {
+            self.output.insert_str(start, "value(");
+            self.output.push_str("[0:0:0])");
+        }
+    }
+
     /// Ends a comparison.
     fn separator(&mut self, letter: char) {
+        if std::mem::take(&mut self.level.is_compared) {
+            self.mark_operand();
+        }
         if std::mem::take(&mut self.level.is_searching) {
             self.output.push(')');
         }

@@ -5,12 +5,14 @@ use std::cmp::Ordering;
 
 use adapter_api::error::{Outcome, Stop};
 use jsonpath_rust::parser::model::{
-    Comparable, Comparison, Filter, FilterAtom, FnArg, Literal, SingularQuery, SingularQuerySegment, Test,
-    TestFunction,
+    Comparable, Comparison, Filter, FilterAtom, FnArg, Literal, Segment, Selector, SingularQuery,
+    SingularQuerySegment, Test, TestFunction,
 };
 use serde_json::Value;
+use smallvec::SmallVec;
 
 use super::select::{Search, element};
+use super::types::segments_of;
 use crate::command::json::budget::Budget;
 
 const UNKNOWN_FUNCTION: Stop =
@@ -66,11 +68,30 @@ impl<'v> Search<'v, '_> {
             Comparison::Lt(left, right) => (left, right, Ordering::is_lt),
             Comparison::Lte(left, right) => (left, right, Ordering::is_le),
         };
-        let order = match (self.operand(left, current)?, self.operand(right, current)?) {
-            (Some(left), Some(right)) => order(&left, &right, self.budget)?,
-            _ => None,
-        };
-        Ok(order.is_some_and(accepts) != matches!(comparison, Comparison::Ne(..)))
+        let (left, right) = (self.operands(left, current)?, self.operands(right, current)?);
+        self.budget.spend((left.len() * right.len()).saturating_sub(1))?;
+        let mut holds = false;
+        for (left, right) in left.iter().flat_map(|left| right.iter().map(move |right| (left, right))) {
+            holds = holds || order(left, right, self.budget)?.is_some_and(accepts);
+        }
+        Ok(holds != matches!(comparison, Comparison::Ne(..)))
+    }
+
+    /// The values of an operand: several, if [`super::dialect`] has marked it.
+    fn operands(
+        &mut self,
+        operand: &Comparable,
+        current: &'v Value,
+    ) -> Outcome<SmallVec<[Cow<'v, Value>; 1]>> {
+        if let Comparable::Function(TestFunction::Value(FnArg::Test(query))) = operand
+            && let [segments @ .., Segment::Selector(Selector::Slice(Some(0), Some(0), Some(0)))] =
+                segments_of(query)
+            && !self.budget.has_old_paths
+        {
+            let start = if matches!(**query, Test::AbsQuery(_)) { self.root } else { current };
+            return Ok(self.follow(segments, start)?.into_iter().map(Cow::Borrowed).collect());
+        }
+        Ok(self.operand(operand, current)?.into_iter().collect())
     }
 
     fn operand(&mut self, operand: &Comparable, current: &'v Value) -> Outcome<Operand<'v>> {

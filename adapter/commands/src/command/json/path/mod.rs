@@ -10,8 +10,9 @@ mod edit;
 mod filter;
 mod pattern;
 mod select;
+mod types;
 
-use jsonpath_rust::parser::model::{Segment, Selector};
+use jsonpath_rust::parser::model::Segment;
 use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
@@ -46,7 +47,13 @@ impl<'a> Path<'a> {
             return Err(Stop::text("ERR a JSON path has at most 16384 bytes"));
         }
         let text = std::str::from_utf8(bytes).map_err(|_| Stop::text("ERR a JSON path must be UTF-8"))?;
-        let is_legacy = !matches!(bytes, [b'$'] | [b'$', b'.' | b'[', ..]);
+        let is_legacy = match bytes {
+            [b'$'] | [b'$', b'.' | b'[', ..] => false,
+            [b'$', rest @ ..] if !budget.has_old_paths => {
+                !matches!(rest.trim_ascii_start(), [b'.' | b'[', ..])
+            }
+            _ => true,
+        };
         let mut path = Self { text, is_legacy, segments: Vec::new(), numbers: Vec::new() };
         let rooted = match bytes {
             b"." | b"$" => return Ok(path),
@@ -55,9 +62,12 @@ impl<'a> Path<'a> {
             _ => format!("$.{text}"),
         };
         let invalid = || Stop::say(format!("ERR invalid JSON path '{}'", shown(text)));
-        let (standard, numbers) = dialect::to_standard(&rooted).ok_or_else(invalid)?;
+        let (standard, numbers) = dialect::to_standard(&rooted, !budget.has_old_paths).ok_or_else(invalid)?;
         budget.spend(standard.len() * PARSE_STEPS * dialect::backtracking(&standard)?)?;
         path.segments = parse_json_path(&standard).map_err(|_| invalid())?.segments;
+        if !budget.has_old_paths && !types::are_valid(&path.segments) {
+            return Err(invalid());
+        }
         path.numbers = numbers;
         Ok(path)
     }
@@ -68,8 +78,7 @@ impl<'a> Path<'a> {
 
     /// Whether the path has only single names and indexes, and so selects at most one value.
     pub(super) fn is_singular(&self) -> bool {
-        let is_step = |segment| matches!(segment, &Segment::Selector(Selector::Name(_) | Selector::Index(_)));
-        self.segments.iter().all(is_step)
+        types::is_singular(&self.segments)
     }
 
     /// Evaluates the path and returns the selected values.

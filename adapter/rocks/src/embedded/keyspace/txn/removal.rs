@@ -38,7 +38,9 @@ impl Overlay<'_> {
             // A stream's row count is unknown, so its change count serves as the estimate.
             Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
             Kind::VectorSet => 2 * record.len + 1,
-            Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json => record.len,
+            Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => {
+                record.len
+            }
         };
         for family in record.families() {
             self.drop_range(*family, version_start(version), version_start(version + 1), count)?;

@@ -160,7 +160,12 @@ impl Planner<'_, '_> {
                     }
                 }
             }
-            Kind::List | Kind::Stream | Kind::Json | Kind::VectorSet => {}
+            Kind::List
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => {}
         }
         Ok(())
     }

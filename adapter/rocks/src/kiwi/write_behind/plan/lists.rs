@@ -42,7 +42,11 @@ impl Planner<'_, '_> {
         let overlaps = |placement: &Placement| {
             placement.head.max(first) < (placement.head + placement.len).min(past_end)
         };
-        let Some(placement) = placement.filter(overlaps) else { return self.begin_list(content) };
+        let Some(placement) = placement else { return self.begin_list(content) };
+        if !overlaps(&placement) {
+            self.invalidate(content.key);
+            return self.begin_list(content);
+        }
         let (placed_first, placed_end) = (placement.head, placement.head + placement.len);
         let (low, high) = (placed_first.max(first), placed_end.min(past_end));
         // Elements outside this range were removed, or will be pushed with their latest values.
@@ -254,6 +258,12 @@ impl Planner<'_, '_> {
             self.plan.jobs.push(Job::ordered(vec![request]));
             self.mark_element_flushed(content, number, place, value);
             set += 1;
+        }
+        if set > 0 {
+            // `LSET` fails on a list that was shortened on Kiwi. The next flush then checks the length, and reports the loss.
+            let checked = Placement { pending_op: Some(ListOp::Push(0, 0)), ..placement.clone() };
+            self.plan.pending_ops.push((content.key.to_vec(), Some(checked)));
+            self.plan.placements.push((content.key.to_vec(), Some(placement.clone())));
         }
         if !remaining.is_empty() {
             self.defer(content.key, remaining);

@@ -31,7 +31,13 @@ impl<'a> Pipeline<'a> {
             Kind::Hash => (b"HMSET", b"HDEL"),
             Kind::Set => (b"SADD", b"SREM"),
             Kind::SortedSet => (b"ZADD", b"ZREM"),
-            Kind::String | Kind::List | Kind::Stream | Kind::Json | Kind::VectorSet => (b"", b""),
+            Kind::String
+            | Kind::List
+            | Kind::Stream
+            | Kind::Json
+            | Kind::VectorSet
+            | Kind::RedisBloom
+            | Kind::ValkeyBloom => (b"", b""),
         };
         let (puts, removes) =
             (RequestPacker::new(&[put, content.key]), RequestPacker::new(&[remove, content.key]));

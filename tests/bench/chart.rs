@@ -1,4 +1,4 @@
-//! Log-log SVG charts of the `--growth` results.
+//! Log-log SVG charts.
 
 use std::path::Path;
 
@@ -6,16 +6,24 @@ use plotters::prelude::*;
 
 /// Pixels.
 const SIZE: (u32, u32) = (720, 400);
-const COLORS: [RGBColor; 3] = [RGBColor(0, 114, 178), RGBColor(213, 94, 0), RGBColor(0, 158, 115)];
+const COLORS: [RGBColor; 7] = [
+    RGBColor(0, 114, 178),
+    RGBColor(213, 94, 0),
+    RGBColor(0, 158, 115),
+    RGBColor(204, 121, 167),
+    RGBColor(230, 159, 0),
+    RGBColor(86, 180, 233),
+    BLACK,
+];
 
 /// A line, from left to right.
-pub(super) struct Line {
-    pub(super) name: String,
-    pub(super) points: Vec<(f64, f64)>,
+pub(crate) struct Line {
+    pub(crate) name: String,
+    pub(crate) points: Vec<(f64, f64)>,
 }
 
 /// Draws lines over axes with these names.
-pub(super) fn draw(file: &Path, (across, up): (&str, &str), lines: &[Line]) {
+pub(crate) fn draw(file: &Path, (across, up): (&str, &str), lines: &[Line]) {
     let points = || lines.iter().flat_map(|line| line.points.iter().copied());
     let least_and_most = |values: &mut dyn Iterator<Item = f64>| {
         values.fold((f64::MAX, 0.0_f64), |(least, most), value| (least.min(value), most.max(value)))
@@ -41,9 +49,9 @@ pub(super) fn draw(file: &Path, (across, up): (&str, &str), lines: &[Line]) {
         .y_label_formatter(&number)
         .draw()
         .unwrap();
-    for (line, color) in lines.iter().zip(&COLORS) {
+    for (number, (line, color)) in lines.iter().zip(COLORS.iter().cycle()).enumerate() {
         let points = line.points.iter().copied();
-        let style = color.stroke_width(2);
+        let style = color.stroke_width(if number < COLORS.len() { 2 } else { 4 });
         chart
             .draw_series(LineSeries::new(points.clone(), style))
             .unwrap()
@@ -51,6 +59,12 @@ pub(super) fn draw(file: &Path, (across, up): (&str, &str), lines: &[Line]) {
             .legend(move |(x, y)| PathElement::new([(x, y), (x + 20, y)], style));
         chart.draw_series(points.map(|point| Circle::new(point, 3, color.filled()))).unwrap();
     }
-    chart.configure_series_labels().background_style(WHITE.mix(0.8)).border_style(BLACK).draw().unwrap();
+    chart
+        .configure_series_labels()
+        .position(SeriesLabelPosition::LowerRight)
+        .background_style(WHITE.mix(0.8))
+        .border_style(BLACK)
+        .draw()
+        .unwrap();
     area.present().unwrap();
 }

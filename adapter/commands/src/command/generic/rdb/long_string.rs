@@ -1,18 +1,19 @@
 //! Reads a string in chunks.
 
 use adapter_api::error::Outcome;
-use adapter_commands::command::generic::rdb::BAD_FORMAT;
-use adapter_commands::command::generic::rdb::lzf::Decompressor;
-use adapter_commands::command::generic::rdb::reader::Source;
 
-use super::output::COMMAND_BYTES;
+use super::BAD_FORMAT;
+use super::lzf::Decompressor;
+use super::reader::Source;
 
+/// Every chunk but the last has at least this size.
+pub const CHUNK_BYTES: usize = 256 << 10;
 /// Compressed bytes that are read at a time. They expand to 88 times as many at most.
-pub(super) const COMPRESSED_STEP: u64 = 1024;
+pub const COMPRESSED_STEP: u64 = 1024;
 
 /// The unread part of a string.
 #[derive(Debug)]
-pub(super) struct LongString {
+pub struct LongString {
     /// The remaining bytes in the file.
     stored: u64,
     /// The remaining bytes after decompression.
@@ -21,19 +22,21 @@ pub(super) struct LongString {
 }
 
 impl LongString {
-    pub(super) fn plain(len: u64) -> Self {
+    /// A string of this length.
+    pub fn plain(len: u64) -> Self {
         Self { stored: len, len, decompressor: None }
     }
 
-    pub(super) fn compressed(stored: u64, len: u64) -> Self {
+    /// A string that takes `stored` bytes in the file.
+    pub fn compressed(stored: u64, len: u64) -> Self {
         Self { stored, len, decompressor: Some(Decompressor::default()) }
     }
 
     /// The next chunk; none at the end.
-    pub(super) fn next<'a>(&mut self, source: &mut impl Source<'a>) -> Outcome<Option<Vec<u8>>> {
+    pub fn next<'a>(&mut self, source: &mut impl Source<'a>) -> Outcome<Option<Vec<u8>>> {
         let mut chunk = Vec::new();
-        while self.stored > 0 && chunk.len() < COMMAND_BYTES {
-            let step = if self.decompressor.is_some() { COMPRESSED_STEP } else { COMMAND_BYTES as u64 };
+        while self.stored > 0 && chunk.len() < CHUNK_BYTES {
+            let step = if self.decompressor.is_some() { COMPRESSED_STEP } else { CHUNK_BYTES as u64 };
             let bytes = source.take(step.min(self.stored))?;
             self.stored -= bytes.len() as u64;
             match &mut self.decompressor {

@@ -1,0 +1,33 @@
+//! A list of created keys that costs no allocation for each key.
+
+/// The keys that commands have created, in order.
+#[derive(Clone, Debug, Default)]
+pub struct CreatedKeys {
+    names: Vec<u8>,
+    /// The database of each key, and where its name ends.
+    ends: Vec<(u8, usize)>,
+    marked: usize,
+}
+
+impl CreatedKeys {
+    /// The database and the name of each key.
+    pub fn iter(&self) -> impl Iterator<Item = (u8, &[u8])> {
+        self.ends.iter().scan(0, |start, &(database, end)| {
+            Some((database, &self.names[std::mem::replace(start, end)..end]))
+        })
+    }
+
+    pub(super) fn push(&mut self, database: u8, key: &[u8]) {
+        self.names.extend_from_slice(key);
+        self.ends.push((database, self.names.len()));
+    }
+
+    pub(super) fn mark(&mut self) {
+        self.marked = self.ends.len();
+    }
+
+    pub(super) fn undo(&mut self) {
+        self.ends.truncate(self.marked);
+        self.names.truncate(self.ends.last().map_or(0, |(_, end)| *end));
+    }
+}

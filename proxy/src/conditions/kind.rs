@@ -1,0 +1,77 @@
+//! The kinds of condition.
+
+use super::Condition;
+
+/// The cluster does not accept ordinary writes, and nobody has asked for that.
+const CRITICAL: &str = "critical";
+const WARNING: &str = "warning";
+
+/// A name, a severity, and the page of the manual with the remedy.
+#[derive(Clone, Copy)]
+pub(super) struct Kind(pub(super) &'static str, pub(super) &'static str, pub(super) &'static str);
+
+pub(super) const NO_CLUSTER: Kind = Kind("no-cluster", CRITICAL, "docs/deploy.md");
+pub(super) const REMOVED: Kind = Kind("removed", CRITICAL, "docs/membership.md");
+pub(super) const NO_QUORUM: Kind = Kind("no-quorum", CRITICAL, "docs/troubleshooting.md#there-is-no-leader");
+pub(super) const NO_LEADER: Kind = Kind("no-leader", CRITICAL, "docs/troubleshooting.md#there-is-no-leader");
+pub(super) const OUT_OF_MEMORY: Kind = Kind("out-of-memory", CRITICAL, "docs/eviction.md");
+pub(super) const DISKS_FULL: Kind = Kind("disks-full", CRITICAL, "docs/full-disk.md#free-space");
+pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/replicaof.md");
+pub(super) const LOADING: Kind = Kind("loading", WARNING, "docs/kiwi-migration.md");
+pub(super) const MEMBER_DOWN: Kind = Kind("member-down", WARNING, "docs/monitoring.md#health");
+pub(super) const STORAGE_DOWN: Kind = Kind("storage-down", WARNING, "docs/monitoring.md#alarms");
+pub(super) const ALARM: Kind = Kind("alarm", WARNING, "docs/monitoring.md#alarms");
+pub(super) const BUSY: Kind = Kind("busy", WARNING, "docs/performance.md#large-commands");
+pub(super) const BACKUP_FAILING: Kind =
+    Kind("backup-failing", WARNING, "docs/backup-schedule.md#when-the-destination-fails");
+pub(super) const RESTORE_CHECK_FAILED: Kind =
+    Kind("restore-check-failed", WARNING, "docs/backup-schedule.md#test-restores");
+
+/// The most severe come first.
+pub(super) const ALL: [Kind; 14] = [
+    NO_CLUSTER,
+    REMOVED,
+    NO_QUORUM,
+    NO_LEADER,
+    OUT_OF_MEMORY,
+    DISKS_FULL,
+    READ_ONLY,
+    LOADING,
+    MEMBER_DOWN,
+    STORAGE_DOWN,
+    ALARM,
+    BUSY,
+    BACKUP_FAILING,
+    RESTORE_CHECK_FAILED,
+];
+
+impl Kind {
+    /// A condition of the whole cluster.
+    pub(super) fn with(self, message: impl ToString) -> Condition {
+        let [name, severity, remedy] = [self.0, self.1, self.2].map(str::to_owned);
+        Condition {
+            name,
+            severity,
+            node: None,
+            message: message.to_string().replace(char::is_control, " "),
+            remedy,
+        }
+    }
+
+    /// A condition of one member.
+    pub(super) fn on(self, node: u64, message: impl ToString) -> Condition {
+        Condition { node: Some(node), ..self.with(message) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// The link checker verifies the links of that page.
+    #[test]
+    fn the_manual_lists_each_kind_with_its_remedy() {
+        for super::Kind(name, severity, remedy) in super::ALL {
+            let row = format!("| [`{name}`]({}) | {severity} |", remedy.trim_start_matches("docs/"));
+            assert!(include_str!("../../../docs/monitoring.md").contains(&row), "{row}");
+        }
+    }
+}

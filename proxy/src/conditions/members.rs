@@ -1,0 +1,58 @@
+//! The conditions that follow from the members' statuses alone.
+
+use std::time::Duration;
+
+use raft::status::{MemberStatus, Role};
+
+use super::{Condition, kind};
+
+/// A node that has been busy with one command for this long also fails `/readyz`.
+const TOO_BUSY: Duration = Duration::from_secs(1);
+
+pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
+    let mut found = Vec::from_iter(unavailability(members));
+    for &MemberStatus { id, ref node, .. } in members {
+        let Some(node) = node else {
+            found.push(kind::MEMBER_DOWN.on(id, "unreachable"));
+            continue;
+        };
+        found.extend(
+            (!node.storage.ok)
+                .then(|| kind::STORAGE_DOWN.on(id, format!("storage: {}", node.storage.detail))),
+        );
+        found.extend(node.alarms.iter().map(|alarm| kind::ALARM.on(id, alarm)));
+        found.extend(
+            (node.role != Role::Standalone && node.leader.is_none())
+                .then(|| kind::MEMBER_DOWN.on(id, "no leader")),
+        );
+        found.extend((node.busy.duration() >= Some(TOO_BUSY)).then(|| kind::BUSY.on(id, node.busy)));
+    }
+    found
+}
+
+/// Why the cluster has no leader with a majority, if so.
+pub(crate) fn unavailability(members: &[MemberStatus]) -> Option<Condition> {
+    let nodes = || members.iter().filter_map(|member| member.node.as_ref());
+    let with_role = |role| nodes().find(|node| node.role == role);
+    let voters = members.iter().filter(|member| member.voter).count();
+    let reachable = members.iter().filter(|member| member.voter && member.node.is_some()).count();
+    if with_role(Role::Standalone).is_some() {
+        None
+    } else if nodes().all(|node| node.cluster_id.is_empty()) {
+        Some(kind::NO_CLUSTER.with("the node belongs to no cluster"))
+    } else if let (None, Some(node)) = (with_role(Role::Leader), with_role(Role::Starting)) {
+        Some(kind::NO_LEADER.with(format!(
+            "there is no leader: node {} is starting and waits for the other members",
+            node.id
+        )))
+    } else if reachable * 2 <= voters {
+        // A leader keeps its role until it hears of a successor.
+        let start = if with_role(Role::Leader).is_some() { "" } else { "there is no leader; " };
+        Some(
+            kind::NO_QUORUM
+                .with(format!("{start}{reachable} of {voters} voters are reachable: there is no majority")),
+        )
+    } else {
+        with_role(Role::Leader).is_none().then(|| kind::NO_LEADER.with("there is no leader"))
+    }
+}

@@ -1,0 +1,113 @@
+//! What is wrong with the cluster. The command line, the probes, the console and the metrics all show this one list.
+
+mod kind;
+mod members;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::command::follow;
+use raft::Room;
+use raft::health::MemberState;
+use raft::status::{MemberStatus, Role};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::members::unavailability;
+use crate::local_commands::info::is_loading;
+use crate::shared::Shared;
+
+const SCRAPE_WAIT: Duration = Duration::from_millis(50);
+
+/// One finding. Names and severities are text, so that a client can show those of a later release.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Condition {
+    pub(crate) name: String,
+    pub(crate) severity: String,
+    /// `None` if it concerns the whole cluster.
+    pub(crate) node: Option<u64>,
+    pub(crate) message: String,
+    /// A page of the manual.
+    pub(crate) remedy: String,
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.node.map(|id| format!("node {id}: ")).unwrap_or_default();
+        write!(f, "{} ({}): {node}{}; see {}", self.name, self.severity, self.message, self.remedy)
+    }
+}
+
+/// The reply to `RAFT.STATUS CONDITIONS`. The cluster is healthy if there is no condition.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Verdict {
+    pub(crate) members: Vec<MemberStatus>,
+    pub(crate) conditions: Vec<Condition>,
+}
+
+impl Verdict {
+    /// All that is known of a server that reports no conditions.
+    pub(crate) fn of_members(members: Vec<MemberStatus>) -> Self {
+        Self { conditions: members::conditions(&members), members }
+    }
+
+    /// The most severe conditions come first.
+    pub(crate) async fn new(shared: &Shared, members: Vec<MemberStatus>) -> Self {
+        let Self { members, mut conditions } = Self::of_members(members);
+        let answers = |id| members.iter().any(|member| member.id == id && member.node.is_some());
+        for member in shared.handle.health_view().members {
+            if !answers(member.id) {
+                // These are the last alarms that it has reported.
+                conditions.extend(member.alarms.iter().map(|alarm| kind::ALARM.on(member.id, alarm)));
+            } else if member.state == MemberState::Partitioned {
+                conditions.push(kind::MEMBER_DOWN.on(member.id, "partitioned"));
+            }
+        }
+        conditions.extend(of_service(shared).await.into_iter().flatten());
+        conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));
+        Self { members, conditions }
+    }
+}
+
+/// Sets `raft_proxy_condition`. With silent members that takes longer than a scrape waits, and the next one gets the result.
+pub(crate) async fn publish(shared: &Arc<Shared>) {
+    let gauges = kind::ALL.map(|kind::Kind(name, severity, remedy)| (name, metrics::gauge!("raft_proxy_condition", "name" => name, "severity" => severity, "remedy" => remedy)));
+    let shared = Arc::clone(shared);
+    let update = tokio::spawn(async move {
+        let Verdict { conditions, .. } = Verdict::new(&shared, shared.members().await).await;
+        for (name, gauge) in gauges {
+            gauge.set(u8::from(conditions.iter().any(|condition| condition.name == name)));
+        }
+    });
+    let _ = tokio::time::timeout(SCRAPE_WAIT, update).await;
+}
+
+/// What keeps healthy members from accepting writes or making backups.
+async fn of_service(shared: &Shared) -> [Option<Condition>; 7] {
+    let (handle, backups) = (&shared.handle, shared.backups.report());
+    let source = follow::read(handle.adapter())
+        .await
+        .ok()
+        .flatten()
+        .and_then(|state| state.sources.into_iter().next());
+    let failure = |kind: kind::Kind, what, error: &str| {
+        (!error.is_empty()).then(|| kind.with(format!("{what}: {error}")))
+    };
+    [
+        (handle.status().role == Role::Removed)
+            .then(|| kind::REMOVED.with("this node is no longer a member")),
+        (source.is_none() && shared.eviction.is_full()).then(|| {
+            kind::OUT_OF_MEMORY.with("the data exceeds maxmemory, so writes that add data are refused")
+        }),
+        (handle.room() != Room::Enough)
+            .then(|| kind::DISKS_FULL.with("disks are full, so writes that add data are refused")),
+        source.map(|source| {
+            kind::READ_ONLY.with(format!("the cluster follows {}, so writes are refused", source.address()))
+        }),
+        is_loading(shared)
+            .await
+            .then(|| kind::LOADING.with("data is being adopted, so commands are refused")),
+        failure(kind::BACKUP_FAILING, "scheduled backups are failing", &backups.error()),
+        failure(kind::RESTORE_CHECK_FAILED, "the newest backup was not restored", &backups.verify_error),
+    ]
+}
