@@ -17,7 +17,7 @@ use super::call::HttpRequest;
 use super::state::State;
 use crate::resp::lookup::named;
 use crate::shared::Shared;
-use crate::users::protection;
+use crate::users::{Table, protection};
 
 /// The result of authenticating a request.
 pub(super) enum Login {
@@ -42,18 +42,22 @@ impl Login {
 }
 
 /// Authenticates a request for a change.
-pub(super) async fn login(shared: &Shared, call: &HttpRequest) -> Login {
+pub(super) async fn login(shared: &Shared, call: &HttpRequest) -> Result<Login, Failure> {
     // Catch up with the cluster's ACL changes first. If that fails, use the local users.
     let _ = shared.users.learn().await;
     identify(shared, call).await
 }
 
 /// Authenticates a request against this node's users. Recent failed logins from the same address delay it.
-pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Login {
-    let (config, address) = (shared.config.load_full(), call.peer.address.ip());
-    let Some(header) = call.authorization() else { return certified(shared, &config, call).await };
-    shared.users.guesses.wait(address).await;
-    let Ok(users) = shared.users.now().await else { return Login::Wrong };
+pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Result<Login, Failure> {
+    let (config, address, header) = (shared.config.load_full(), call.peer.address.ip(), call.authorization());
+    if header.is_some() {
+        shared.users.guesses.wait(address).await;
+    }
+    // A request without credentials needs the current users too: `default` may just have been given a password.
+    let not_ready = |_| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "this node's storage is not ready");
+    let users = shared.users.now().await.map_err(not_ready)?;
+    let Some(header) = header else { return Ok(certified(&users, &config, call)) };
     let user = name_and_password(header).and_then(|(name, password)| {
         let user = users.find(&config, if name.is_empty() { DEFAULT } else { &name })?;
         // A `nopass` user accepts any password, so it proves nothing.
@@ -62,16 +66,12 @@ pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Login {
     if user.is_none() && !shared.users.is_open(&config) {
         shared.users.guesses.failed(address);
     }
-    user.map_or(Login::Wrong, Login::User)
+    Ok(user.map_or(Login::Wrong, Login::User))
 }
 
 /// Authenticates a request by its client certificate.
-async fn certified(shared: &Shared, config: &ClusterConfig, call: &HttpRequest) -> Login {
+fn certified(users: &Table, config: &ClusterConfig, call: &HttpRequest) -> Login {
     let names = call.peer.certified.as_deref().unwrap_or_default();
-    if names.is_empty() {
-        return Login::None;
-    }
-    let Ok(users) = shared.users.now().await else { return Login::None };
     let user = users.certified(config, names).and_then(|(name, _)| users.find(config, name.as_bytes()));
     user.map_or(Login::None, Login::Certified)
 }

@@ -191,7 +191,7 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
         return serve(state, endpoint, call).await;
     }
     let node = node(state)?;
-    let login = credentials::login(node, call).await;
+    let login = credentials::login(node, call).await?;
     if endpoint.path == console::commands::PATH {
         return console::commands::answer(node, call, &login).await;
     }

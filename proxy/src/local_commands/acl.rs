@@ -53,6 +53,8 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
 
 /// Waits until local connections have reloaded their users, or have closed because they lost access.
 async fn wait_for_local_reload(context: &Context<'_>) {
+    // Protected mode checks new connections against the cached table. `Users::follow` retries a failed reload.
+    let _ = context.shared.users.now().await;
     let (clients, changes) = (&context.shared.clients, context.shared.users.changes());
     let deadline = Instant::now() + LOCAL_RELOAD_TIMEOUT;
     let has_looked = |client: &Client| client.id == context.client.id || client.has_seen_users(changes);

@@ -168,6 +168,23 @@ fn run_as(address: &str, login: &str, body: Value) -> (u16, Value) {
 }
 
 #[test]
+fn a_new_password_applies_to_the_next_request() {
+    let cluster = start(1, &[]);
+    cluster.wait_for_newest_version();
+    let mut client = cluster.connect(0);
+    // A large user makes each reload of the users slow.
+    let patterns: Vec<String> = (0..2000).map(|number| format!("~{number}:*")).collect();
+    ask::<()>(&mut client, &format!("ACL SETUSER large {}", patterns.join(" "))).unwrap();
+    let body = r#"{"commands": ["GET k"]}"#;
+    for _ in 0..30 {
+        for (rules, status) in [("resetpass >secret", 401), ("nopass", 200)] {
+            ask::<()>(&mut client, &format!("ACL SETUSER default {rules}")).unwrap();
+            assert_eq!(http::call(cluster.http(0), "POST", "/ui/commands", &[], body).status, status);
+        }
+    }
+}
+
+#[test]
 fn commands_run_with_the_permissions_of_their_user_and_are_audited_without_values() {
     let directory = tempfile::tempdir().unwrap();
     let audit = directory.path().join("audit.log");

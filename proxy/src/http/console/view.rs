@@ -3,7 +3,6 @@
 //! The status is 200 for every user. Each part requires permission for the equivalent command, and is null without it.
 
 use adapter::clock::unix_ms;
-use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::text::printable;
@@ -40,10 +39,7 @@ pub(in crate::http) async fn answer(
     let (config, wants_slow_log) = (shared.config.load_full(), call.switch("slow_log")?);
     // Unlike a change, this does not wait for the cluster: the console must work without a quorum.
     let confirmed = credentials::confirmed(shared);
-    if shared.users.now().await.is_err() {
-        return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "this node's storage is not ready"));
-    }
-    let login = credentials::identify(shared, call).await;
+    let login = credentials::identify(shared, call).await?;
     audited::signed_in(shared, call, &login).await;
     let user = if matches!(login, Login::Wrong) { None } else { credentials::user(shared, &login) };
     let Some(user) = user else {
