@@ -49,3 +49,16 @@ pub fn wait_for(what: &str, mut is: impl FnMut() -> bool) {
         sleep(Duration::from_millis(20));
     }
 }
+
+/// Waits until a count of acknowledged writes has grown by `more`. The timeout applies to each write, so that only a
+/// stalled cluster fails, and not a slow machine.
+pub(crate) fn wait_for_writes(more: u64, timeout: Duration, acknowledged: impl Fn() -> u64) {
+    let first = acknowledged();
+    for target in first + 1..=first + more {
+        let start = Instant::now();
+        while acknowledged() < target {
+            assert!(start.elapsed() < timeout, "the cluster does not answer writes");
+            sleep(Duration::from_millis(5));
+        }
+    }
+}

@@ -91,20 +91,11 @@ impl ConsistencyWorkload {
     }
 
     /// Waits until this many more writes were acknowledged.
-    pub fn wait_for(&self, more: i64) {
-        let acknowledged = || self.shared.acknowledged.load(Ordering::SeqCst);
-        let first = acknowledged();
-        for target in first + 1..=first + more {
-            let start = Instant::now();
-            while acknowledged() < target {
-                assert!(start.elapsed() < Duration::from_secs(30), "the cluster does not answer writes");
-                assert!(
-                    self.readers.iter().all(|(_, reader)| !reader.is_finished()),
-                    "a reader has given up"
-                );
-                sleep(Duration::from_millis(5));
-            }
-        }
+    pub fn wait_for(&self, more: u64) {
+        crate::ask::wait_for_writes(more, Duration::from_secs(30), || {
+            assert!(self.readers.iter().all(|(_, reader)| !reader.is_finished()), "a reader has given up");
+            self.shared.acknowledged.load(Ordering::SeqCst).cast_unsigned()
+        });
     }
 
     /// Stops all threads and returns the counts by node and level. Panics if a guarantee was violated.

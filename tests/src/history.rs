@@ -65,11 +65,8 @@ impl Writers {
 
     /// Waits for `more` acknowledged writes and returns the elapsed time.
     pub fn wait_for(&self, more: u64) -> Duration {
-        let (start, target) = (Instant::now(), self.acknowledged() + more);
-        while self.acknowledged() < target {
-            assert!(start.elapsed() < Duration::from_secs(60), "the cluster does not answer writes");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let start = Instant::now();
+        crate::ask::wait_for_writes(more, Duration::from_secs(60), || self.acknowledged());
         start.elapsed()
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -84,11 +84,7 @@ impl Ledgers {
 
     /// Waits for `more` acknowledged writes.
     pub fn wait_for(&self, more: u64) {
-        let (start, target) = (Instant::now(), self.done.load(Ordering::Relaxed) + more);
-        while self.done.load(Ordering::Relaxed) < target {
-            assert!(start.elapsed() < Duration::from_secs(60), "the cluster does not answer writes");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        crate::ask::wait_for_writes(more, Duration::from_secs(60), || self.done.load(Ordering::Relaxed));
     }
 
     /// Stops the writers and returns their models.
