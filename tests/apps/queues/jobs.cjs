@@ -68,8 +68,15 @@ const LIBRARIES = {
       }
       throw error;
     };
-    const pop = async () => (await client.brPop(QUEUE, 1).catch(reconnect))?.element;
-    return [(job) => client.lPush(QUEUE, job).catch(reconnect), () => consume(pop)];
+    // When the master changes, its Sentinel client destroys the connection and silently repeats the pending call.
+    let pending = null;
+    client.on('topology-change', ({ type }) => type === 'MASTER_CHANGE' && pending && report('resent', pending));
+    const track = (kind, call) => {
+      pending = kind;
+      return call.catch(reconnect).finally(() => { pending = null; });
+    };
+    const pop = async () => (await track('pop', client.brPop(QUEUE, 1)))?.element;
+    return [(job) => track('push', client.lPush(QUEUE, job)), () => consume(pop)];
   },
   bullmq() {
     const { Queue, Worker } = require('bullmq');

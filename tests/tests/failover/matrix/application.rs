@@ -2,6 +2,7 @@
 //!
 //! Both get `MODE`, `NODES`, `PASSWORD`, `QUEUE` and `JOB_RATE` in their environment. They print `sent JOB` once a job
 //! is acknowledged, `done JOB` when it runs, and `error TEXT`. A job is its creation time in Unix milliseconds.
+//! `resent push` and `resent pop` mean that the library has abandoned a call and repeats it.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -23,6 +24,8 @@ struct Events {
     done: BTreeMap<u64, Vec<u64>>,
     errors: Vec<(u64, String)>,
     exits: Vec<u64>,
+    resent_pushes: Vec<u64>,
+    resent_pops: Vec<u64>,
 }
 
 /// What an application saw during a period.
@@ -32,6 +35,8 @@ pub(super) struct Seen {
     pub(super) lost: usize,
     pub(super) doubled: usize,
     pub(super) exits: usize,
+    pub(super) resent_pushes: usize,
+    pub(super) resent_pops: usize,
     pub(super) errors: Vec<String>,
     /// The longest time in which no job ran.
     pub(super) pause_ms: u64,
@@ -91,7 +96,8 @@ impl Application {
     }
 
     pub(super) fn seen(&self, period: &Range<u64>) -> Seen {
-        let Events { sent, done, errors, exits } = &*self.events.lock().unwrap();
+        let Events { sent, done, errors, exits, resent_pushes, resent_pops } = &*self.events.lock().unwrap();
+        let count = |times: &[u64]| times.iter().filter(|time| period.contains(*time)).count();
         let sent = sent.iter().filter(|job| period.contains(*job));
         let runs = done.values().flatten().copied().filter(|time| period.contains(time));
         let mut times: Vec<u64> = runs.chain([period.start, period.end]).collect();
@@ -105,7 +111,9 @@ impl Application {
                 .flat_map(|runs| runs.windows(2))
                 .filter(|runs| period.contains(&runs[0]))
                 .count(),
-            exits: exits.iter().filter(|time| period.contains(*time)).count(),
+            exits: count(exits),
+            resent_pushes: count(resent_pushes),
+            resent_pops: count(resent_pops),
             errors: errors
                 .iter()
                 .filter(|(time, _)| period.contains(time))
@@ -126,6 +134,8 @@ fn spawn(command: &mut Command, events: &Arc<Mutex<Events>>) -> Child {
                 Some(("sent", job)) => events.sent.push(job.parse().unwrap()),
                 Some(("done", job)) => events.done.entry(job.parse().unwrap()).or_default().push(unix_ms()),
                 Some(("error", text)) => events.errors.push((unix_ms(), text.to_owned())),
+                Some(("resent", "push")) => events.resent_pushes.push(unix_ms()),
+                Some(("resent", "pop")) => events.resent_pops.push(unix_ms()),
                 _ => eprintln!("{line}"),
             }
         }

@@ -49,7 +49,7 @@ fn is_allowed(application: &Application, fault: Fault, seen: &Seen) -> bool {
             let abandoned = seen.errors.iter().filter(|text| text.contains("Disconnects client")).count();
             seen.doubled == 0 && seen.lost <= abandoned
         }
-        (Fault::RollingRestart, _) => is_exact,
+        (Fault::RollingRestart, _) => seen.doubled <= seen.resent_pushes && seen.lost <= seen.resent_pops,
         // Every application must work again after the repair, which `Site` checks.
         (Fault::Pause | Fault::LostMajority, _) => true,
     }
