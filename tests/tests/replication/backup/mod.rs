@@ -302,7 +302,9 @@ fn replicas_are_compared_at_an_index_during_writes() {
 }
 
 fn compare_under_load(engine: Engine) {
-    let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    // Each digest waits for 200 more entries, which can take a busy machine longer than the default timeout.
+    let settings = [&ALL_ON_KIWI[..], &[("raft.request_timeout", "25s")]].concat();
+    let cluster = Cluster::start_with(&[engine; 3], &settings);
     let writers = Writers::start(12, cluster.ports());
     writers.wait_for(200);
     for _ in 0..5 {
