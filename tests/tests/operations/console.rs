@@ -169,9 +169,12 @@ fn run_as(address: &str, login: &str, body: Value) -> (u16, Value) {
 
 #[test]
 fn a_new_password_applies_to_the_next_request() {
-    let cluster = start(1, &[]);
+    let cluster = start(3, &[]);
     cluster.wait_for_newest_version();
-    let mut client = cluster.connect(0);
+    let (mut client, mut other) = (cluster.connect(0), cluster.connect(1));
+    ask::<()>(&mut client, "ACL SETUSER reader on >pw +get ~k").unwrap();
+    ask::<()>(&mut other, "GET k").unwrap();
+    ask::<()>(&mut other, "AUTH reader pw").unwrap();
     // A large user makes each reload of the users slow.
     let patterns: Vec<String> = (0..2000).map(|number| format!("~{number}:*")).collect();
     ask::<()>(&mut client, &format!("ACL SETUSER large {}", patterns.join(" "))).unwrap();
@@ -179,7 +182,11 @@ fn a_new_password_applies_to_the_next_request() {
     for _ in 0..30 {
         for (rules, status) in [("resetpass >secret", 401), ("nopass", 200)] {
             ask::<()>(&mut client, &format!("ACL SETUSER default {rules}")).unwrap();
-            assert_eq!(http::call(cluster.http(0), "POST", "/ui/commands", &[], body).status, status);
+            // After a linearizable read, the other node has applied the change.
+            ask::<()>(&mut other, "GET k").unwrap();
+            for node in [1, 0] {
+                assert_eq!(http::call(cluster.http(node), "POST", "/ui/commands", &[], body).status, status);
+            }
         }
     }
 }
