@@ -17,13 +17,21 @@ use super::gate;
 use super::peers::Peers;
 use super::pool::read_body;
 use super::version::Versions;
+use crate::types::NodeId;
+
+pub(crate) const SECRET: &str = "a secret of the tests";
 
 /// The body of each request, with the sender for its response.
 pub(crate) type Requests = mpsc::UnboundedReceiver<(Bytes, oneshot::Sender<Vec<u8>>)>;
 
 /// Starts node 1 with protocol version 1, which has no frames. Returns node 2's peers and node 1's address.
 pub(crate) async fn start() -> (Peers, String, Requests) {
-    let credentials = |node| Credentials::new(node, "c", "a secret of the tests").unwrap();
+    start_as(1, 2).await
+}
+
+/// Like [`start`], with other ids.
+pub(crate) async fn start_as(server: NodeId, client: NodeId) -> (Peers, String, Requests) {
+    let credentials = |node| Credentials::new(node, "c", SECRET).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let (received, requests) = mpsc::unbounded_channel();
@@ -38,10 +46,10 @@ pub(crate) async fn start() -> (Peers, String, Requests) {
             response.await.map(|body: Vec<u8>| Response::new(Outgoing::from(body)))
         }
     });
-    let own = Credentials { versions: Versions { oldest: 1, newest: 1 }, ..credentials(1) };
+    let own = Credentials { versions: Versions { oldest: 1, newest: 1 }, ..credentials(server) };
     tokio::spawn(gate::run(own, listener.into(), move |stream, _| {
         let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone());
         async move { drop(connection.await) }
     }));
-    (Peers::new(credentials(2), Default::default()), address, requests)
+    (Peers::new(credentials(client), Default::default()), address, requests)
 }

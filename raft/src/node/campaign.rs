@@ -319,3 +319,58 @@ impl Campaign {
         self.leadership.voters().iter().all(|config| config.len() == 1 && config.contains(&self.id))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use openraft::raft::AppendEntriesRequest;
+
+    use super::*;
+    use crate::network::mock;
+    use crate::silent_peers::SilentPeersLeader;
+    use crate::types::Peer;
+
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+    #[tokio::test]
+    async fn a_lagging_candidate_is_opposed_up_to_the_last_attempt() {
+        for granted_from in TRIES - 1..=TRIES + 1 {
+            let (peers, address, mut requests) = mock::start_as(2, 1).await;
+            let voters = [(1, Peer::default()), (2, Peer { raft: address, ..Peer::default() })];
+            let node = SilentPeersLeader::of(voters.into()).await;
+            let (vote, wait) = (Vote::new_committed(9, 2), node.raft.wait(Some(TEST_TIMEOUT)));
+            let heartbeat =
+                AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+            node.raft.append_entries(heartbeat).await.unwrap();
+            wait.state(ServerState::Follower, "it steps down").await.unwrap();
+            let elections = Elections::new((TEST_TIMEOUT, Duration::ZERO));
+            let campaign = Campaign {
+                id: 1,
+                leadership: Leadership::new(1, &node.raft, peers, &elections),
+                elections,
+                raft: node.raft.clone(),
+                log: node.log.clone(),
+                yielding: Arc::default(),
+                lease: Arc::clone(&node.lease),
+                alarms: Arc::default(),
+                has_lost: Box::new(|_| false),
+            };
+            let mut asked = 0;
+            let voter = async {
+                while let Some((_, respond)) = requests.recv().await {
+                    asked += 1;
+                    let answer = PreVoteAnswer { granted: asked >= granted_from, removed: false };
+                    respond.send(wire::encode(&answer)).unwrap();
+                }
+            };
+            tokio::select! {
+                () = campaign.stand_against(Vote::new(10, 2)) => {}
+                () = voter => panic!("the voter has stopped"),
+            }
+            if granted_from <= TRIES {
+                wait.state(ServerState::Leader, "it wins").await.unwrap();
+            } else {
+                assert_eq!((asked, node.log.current_vote()), (TRIES, Some(vote)));
+            }
+        }
+    }
+}

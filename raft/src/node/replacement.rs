@@ -185,3 +185,44 @@ pub(super) fn clear(data_dir: &Path) -> Result<(), StartError> {
 pub(super) fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
     move |error| StartError::Config(format!("{}: {error}", data_dir.display()))
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::network::mock;
+
+    /// The address of a member that drops its first connections, and then refuses the request.
+    async fn member(dropped: u32) -> String {
+        let (_, address, mut requests) = mock::start().await;
+        let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relayed = relay.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            for _ in 0..dropped {
+                relay.accept().await.unwrap();
+            }
+            let (mut client, _) = relay.accept().await?;
+            tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(address).await?).await
+        });
+        let refusal = wire::encode(&Err::<Joined, _>(ChangeError::Refused("reached".to_owned())));
+        tokio::spawn(async move { requests.recv().await?.1.send(refusal).ok() });
+        relayed
+    }
+
+    #[tokio::test]
+    async fn an_unreachable_member_is_asked_up_to_the_last_retry() {
+        for dropped in RETRIES - 1..=RETRIES + 1 {
+            let (directory, mut config) = (tempfile::tempdir().unwrap(), ClusterConfig::default());
+            config.node.data_dir = directory.path().to_owned();
+            (config.cluster.secret, config.cluster.join) =
+                (mock::SECRET.to_owned(), vec![member(dropped).await]);
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            match obtain(&Live::new(config), listener.into(), RETRIES).await.err() {
+                Some(ChangeError::Refused(reason)) if dropped <= RETRIES => assert_eq!(reason, "reached"),
+                Some(ChangeError::Unreachable(_)) if dropped > RETRIES => {}
+                other => panic!("after {dropped} dropped connections: {other:?}"),
+            }
+        }
+    }
+}

@@ -166,6 +166,35 @@ fn estimate<'a>(args: &[&'a [u8]]) -> Option<(usize, &'a [u8])> {
 mod tests {
     use super::*;
     use crate::embedded::tests::around;
+    use crate::kiwi::fetcher::mock::{put_remote, with_worker};
+    use crate::kiwi::write_behind::Worker;
+
+    fn finds_all_values(worker: &Worker) -> bool {
+        put_remote(&worker.index.store(), b"1");
+        let mut commands = CommandBuffer::default();
+        commands.push(&[b"GETSET", b"k", b"v"]);
+        let batch = Batch::new(0, 0, [&commands]).at_version(version::CURRENT);
+        let (discovery, mut context) =
+            (Discovery::new(worker.fetcher.clone()), ReadContext::of(&worker.fetcher));
+        discovery.dry_run(&batch, &context).unwrap();
+        worker.runtime.block_on(discovery.fetch(&batch, &mut context)).unwrap();
+        !context.has_missing()
+    }
+
+    #[test]
+    fn dry_runs_follow_a_changing_value_up_to_their_limit() {
+        // Each dry run before number `last` meets a new value.
+        let settles_in = |last: u32| {
+            with_worker(
+                move |fetch, store| {
+                    put_remote(store, (fetch + 1).min(last - 1).to_string().as_bytes());
+                    Some(fetch.to_string().into())
+                },
+                finds_all_values,
+            )
+        };
+        assert_eq!(around(MAX_ATTEMPTS).map(settles_in), [true, true, false]);
+    }
 
     fn signature_of(line: &str, times: usize) -> Option<u64> {
         let (mut commands, args) =

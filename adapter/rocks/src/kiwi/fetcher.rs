@@ -1,5 +1,8 @@
 //! Fetches values from Kiwi, batching the misses of concurrent readers into shared requests.
 
+#[cfg(test)]
+pub(super) mod mock;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -131,3 +131,27 @@ impl RemoteValues for SnapshotValues {
         self.progress.advance_to(key);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::offload::remote::Part;
+    use crate::embedded::tests::around;
+    use crate::kiwi::fetcher::mock::with_worker;
+    use crate::kiwi::write_behind::Worker;
+
+    fn read(Worker { index, fetcher, runtime, gate, losses, .. }: &Worker) -> Option<Bytes> {
+        let values = SnapshotValues::begin(index, fetcher, runtime, gate, losses);
+        let id = ValueId { key: "k".into(), part: Part::String };
+        let value = values.value(id, ValuePointer::of(b"v"), &|_| Ok(Vec::new()));
+        assert_eq!(losses.take(), ["k".into()].into());
+        value.ok()
+    }
+
+    #[test]
+    fn a_scan_waits_for_a_missing_value_until_its_last_attempt() {
+        let found_in = |attempt| with_worker(move |fetch, _| (fetch == attempt).then(|| "v".into()), read);
+        let scans = around(TRIES).map(|attempt| std::thread::spawn(move || found_in(attempt)));
+        assert_eq!(scans.map(|scan| scan.join().unwrap()), [Some("v".into()), Some("v".into()), None]);
+    }
+}

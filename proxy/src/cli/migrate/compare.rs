@@ -200,3 +200,33 @@ fn fail_on(different: &[&Suspect]) -> Result<(), Failure> {
         count => Err(Failure::Unhealthy(format!("{count} keys differ between the source and the target"))),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::migrate::mock::migration;
+
+    /// A server whose key has the deadline `old` for some reads, and then 9.
+    fn changing(old: i64, reads: usize) -> impl FnMut(&str) -> Option<String> {
+        let mut deadlines = std::iter::repeat_n(old, reads);
+        move |command| (command == "PEXPIRETIME k").then(|| format!(":{}\r\n", deadlines.next().unwrap_or(9)))
+    }
+
+    #[test]
+    fn a_quiet_key_differs_only_after_the_last_round() {
+        for lag in ROUNDS - 1..=ROUNDS + 1 {
+            let busy = all(&mut migration(changing(1, 0), changing(2, lag)), true);
+            let differs = Err("1 keys differ between the source and the target".to_owned());
+            let expected = if lag <= ROUNDS { Ok(0) } else { differs };
+            assert_eq!(busy.map(|busy| busy.len()).map_err(|error| error.to_string()), expected);
+        }
+    }
+
+    #[test]
+    fn a_changing_key_is_left_to_the_cut_over_only_after_its_last_round() {
+        for lag in BUSY_ROUNDS - 1..=BUSY_ROUNDS + 1 {
+            let busy = all(&mut migration(changing(1, 1), changing(2, lag)), true).unwrap();
+            assert_eq!(busy.len(), usize::from(lag > BUSY_ROUNDS));
+        }
+    }
+}

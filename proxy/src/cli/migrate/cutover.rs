@@ -112,3 +112,42 @@ fn unpause(migration: &mut Migration) -> Result<(), Failure> {
         .iter_mut()
         .try_for_each(|source| source.try_call(&["CLIENT", "UNPAUSE"]).map(drop))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::migrate::mock::{info, migration};
+
+    /// Cuts over to a target that lags during each pause before number `fitting`. Returns whether that succeeds.
+    fn cut_over(fitting: usize) -> bool {
+        let (mut pauses, mut is_paused, (record, commands)) = (0, false, std::sync::mpsc::channel());
+        let source = move |command: &str| {
+            record.send(command.to_owned()).unwrap();
+            if command.starts_with("CLIENT ") {
+                is_paused = command.starts_with("CLIENT PAUSE");
+                pauses += usize::from(is_paused);
+            }
+            (command.starts_with("INFO") && is_paused && pauses < fitting)
+                .then(|| info("master_repl_offset:1"))
+        };
+        let plan = Plan {
+            uses_psync: true,
+            is_resumed: false,
+            erases: false,
+            can_pause: true,
+            fence: Fence::Refuse,
+        };
+        let is_done = run(&mut migration(source, |_| None), &plan, &[], Duration::from_secs(4)).is_ok();
+        let commands: Vec<String> = commands.try_iter().collect();
+        assert_eq!(commands.iter().any(|command| command.starts_with("CONFIG SET")), is_done, "the fence");
+        assert_eq!(commands.last().unwrap(), "CLIENT UNPAUSE");
+        is_done
+    }
+
+    #[test]
+    fn a_slow_cut_over_is_repeated_up_to_its_limit_and_then_leaves_the_source_writable() {
+        let runs = [ATTEMPTS - 1, ATTEMPTS, ATTEMPTS + 1]
+            .map(|fitting| std::thread::spawn(move || cut_over(fitting)));
+        assert_eq!(runs.map(|run| run.join().unwrap()), [true, true, false]);
+    }
+}

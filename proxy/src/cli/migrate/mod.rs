@@ -16,6 +16,8 @@ mod compare;
 mod cutover;
 mod fence;
 mod fingerprint;
+#[cfg(test)]
+mod mock;
 mod replication;
 mod scan;
 mod selected;

@@ -118,3 +118,23 @@ fn read_of(database: u8, key: &[u8], head: u64, (id, pointer): &RemoteValue) -> 
     };
     ReadCall { database, args }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+    use crate::kiwi::fetcher::mock::{put_remote, with_worker};
+
+    #[test]
+    fn a_key_is_repaired_only_if_its_value_appears_by_the_last_pass() {
+        let repair = |worker: &Worker| {
+            let store = worker.index.store();
+            put_remote(&store, b"v");
+            let is_repaired = worker.repair(&store, b"k").unwrap();
+            assert_eq!(store.remote_pages(b"k").next().is_none(), is_repaired);
+            is_repaired
+        };
+        let found_in = |pass| with_worker(move |fetch, _| (fetch == pass).then(|| "v".into()), repair);
+        assert_eq!(around(PASSES as u32).map(found_in), [true, true, false]);
+    }
+}

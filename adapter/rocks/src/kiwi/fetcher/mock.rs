@@ -1,0 +1,65 @@
+//! A worker whose fetches the test answers, without a Kiwi.
+
+use adapter_api::KeyspaceMut;
+use conf::Storage;
+
+use super::*;
+use crate::embedded::db::schema::Record;
+use crate::embedded::offload::value_ref::Value;
+use crate::embedded::tests::commit;
+use crate::kiwi::client::Target;
+use crate::kiwi::compatibility::Capabilities;
+use crate::kiwi::write_behind::{InlineLimits, Worker};
+
+/// Replaces the key `k` with an evicted string.
+pub(in crate::kiwi) fn put_remote(store: &Store, value: &[u8]) {
+    commit(store, |txn| {
+        txn.remove(b"k")?;
+        txn.save(b"k", None, Some(Record::inline(value.len() as u64)), Value::Remote(ValuePointer::of(value)))
+    });
+    store.lock_and_drain().unwrap();
+}
+
+/// Runs `test` outside the runtime. `value` answers each fetch, which it knows by its number from 1.
+pub(in crate::kiwi) fn with_worker<T>(
+    mut value: impl FnMut(u32, &Store) -> Option<Bytes> + Send + 'static,
+    test: impl FnOnce(&Worker) -> T,
+) -> T {
+    let (dir, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+    let mut worker = runtime.block_on(async { unconnected_worker(dir.path()) });
+    let (store, (requests, mut incoming)) = (worker.index.store(), mpsc::unbounded_channel());
+    worker.fetcher.requests = requests;
+    runtime.spawn(async move {
+        let mut number = 0;
+        while let Some(FetchRequest { needs, answer }) = incoming.recv().await {
+            number += 1;
+            let value = value(number, &store);
+            drop(answer.send(Ok(needs.into_iter().map(|need| (need, value.clone())).collect())));
+        }
+    });
+    test(&worker)
+}
+
+fn unconnected_worker(dir: &std::path::Path) -> Worker {
+    let index = Arc::new(EmbeddedAdapter::open_tracked(dir, &Storage::default(), false).unwrap());
+    let (address, username, password, timeout) = Default::default();
+    let client = Arc::new(Client::new(Target { address, username, password, connections: 1, timeout }));
+    let (connection, state) = watch::channel(ConnectionState::Up(Capabilities { instances: 1 }));
+    let (cache, lists) = (Arc::new(ValueCache::new(0)), Arc::<ListLocks>::default());
+    Worker {
+        fetcher: Fetcher::new(client.clone(), index.clone(), state, cache.clone(), lists.clone(), false),
+        client,
+        index,
+        cache,
+        connection,
+        lists,
+        work: Arc::default(),
+        control: Arc::default(),
+        gate: Default::default(),
+        losses: Default::default(),
+        settle_time: Duration::ZERO,
+        inline: InlineLimits { keep: 0, reply: usize::MAX },
+        is_standalone: false,
+        runtime: Handle::current(),
+    }
+}
