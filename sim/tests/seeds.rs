@@ -46,6 +46,13 @@ fn a_planted_bug_fails_and_the_printed_command_replays_it() {
     assert!(!passed && trace(&replayed) == trace(&printed), "{replayed}");
 }
 
+/// The node crashes after it has acknowledged entries that its status does not show yet.
+#[test]
+fn the_snapshot_fault_purges_past_every_acknowledged_entry() {
+    let (passed, printed) = simulate("--seed=15817");
+    assert!(passed, "{printed}");
+}
+
 /// The node crashes while its vote waits behind a snapshot installation.
 #[test]
 fn a_reported_term_survives_a_crash() {

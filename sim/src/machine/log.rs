@@ -73,6 +73,11 @@ impl Image {
         self.cached.vote.map_or(0, |vote| vote.leader_id.term)
     }
 
+    /// The last entry that was written or purged, synced or not.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.cached.entries.values().next_back().map(|(id, _)| *id).or(self.cached.purged)
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed
     }
@@ -131,9 +136,8 @@ pub(super) fn open(disk: &Arc<Disk>, path: &Path) -> Result<(Box<dyn Device>, Re
     let log = Log { path: path.to_owned(), disk: Arc::clone(disk), image: Arc::clone(&lock(&disk.log)) };
     let recovered = disk.with_log(|image| {
         let Content { vote, committed, purged, ref entries } = image.cached;
-        let last = entries.values().next_back().map(|(id, _)| *id).or(purged);
         let bytes = entries.values().map(|(_, bytes)| bytes.len() as u64).sum();
-        Recovered { data: image.data, vote, committed, purged, last, bytes }
+        Recovered { data: image.data, vote, committed, purged, last: image.last(), bytes }
     });
     // Verify the last entry, as the real log does on open.
     let end = recovered.last.map_or(0, |last| last.index);

@@ -85,8 +85,9 @@ pub(super) fn snapshot(world: &World, slot: usize) {
 
 /// A node is down until the others have purged the log that it lacks, so that only a snapshot brings it back.
 pub(super) fn outrun(world: &mut World, slot: usize) -> Ending {
-    let had = world.status(slot).map_or(0, |status| status.last_log);
     world.crash(slot);
+    // The node's status can lag behind the entries that it has acknowledged.
+    let had = world.disk(slot).with_log(|log| log.last()).map_or(0, |last| last.index);
     Ending::last(move |world| {
         world.until("the log to be purged", |world| {
             // A node that is joining meanwhile may become the leader.
