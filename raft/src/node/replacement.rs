@@ -79,29 +79,34 @@ pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
 }
 
 /// Requests to replace the member at this node's address, retrying while the cluster has no leader or is busy.
-/// Meanwhile `listener` proves to probes that no member runs there. If no member is reachable, retries `retries` times.
+/// Meanwhile `listener` proves to probes that no member runs there. If no member is reachable, retries `retries` times
+/// in a row.
 pub(super) async fn obtain(live: &Live, listener: PeerListener, retries: u32) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
-    let asking = async {
-        let mut round = 0_u32;
-        loop {
-            match ask(live).await {
-                Err(error @ (ChangeError::NoLeader | ChangeError::Busy(_) | ChangeError::Unknown)) => {
-                    if round.is_multiple_of(NOTICE_EVERY) {
-                        tracing::warn!(%error, "this node waits to rejoin its cluster under a new id");
-                    }
-                }
-                Err(ChangeError::Unreachable(_)) if round < retries => {}
-                answer => return answer,
-            }
-            round = round.wrapping_add(1);
-            sleep(RETRY).await;
-        }
-    };
     tokio::select! {
-        answer = asking => answer,
+        answer = keep_asking(|| ask(live), retries) => answer,
         () = gate::run(credentials, listener, |_, _| async {}) => Err(ChangeError::NoCluster),
+    }
+}
+
+async fn keep_asking<F>(mut ask: impl FnMut() -> F, retries: u32) -> Result<Joined, ChangeError>
+where
+    F: Future<Output = Result<Joined, ChangeError>>,
+{
+    let (mut waits, mut unreachable) = (0_u32, 0);
+    loop {
+        match ask().await {
+            Err(error @ (ChangeError::NoLeader | ChangeError::Busy(_) | ChangeError::Unknown)) => {
+                if waits.is_multiple_of(NOTICE_EVERY) {
+                    tracing::warn!(%error, "this node waits to rejoin its cluster under a new id");
+                }
+                (waits, unreachable) = (waits.wrapping_add(1), 0);
+            }
+            Err(ChangeError::Unreachable(_)) if unreachable < retries => unreachable += 1,
+            answer => return answer,
+        }
+        sleep(RETRY).await;
     }
 }
 
@@ -223,6 +228,19 @@ mod tests {
                 Some(ChangeError::Unreachable(_)) if dropped > RETRIES => {}
                 other => panic!("after {dropped} dropped connections: {other:?}"),
             }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_consecutive_failed_connections_use_up_the_retries() {
+        let unreachable = |rounds| (0..rounds).map(|_| ChangeError::Unreachable(String::new()));
+        for failed in RETRIES - 1..=RETRIES + 1 {
+            let waits = (0..=RETRIES).map(|_| ChangeError::NoLeader);
+            let mut answers = unreachable(RETRIES).chain(waits).chain(unreachable(failed));
+            let refusal = || ChangeError::Refused("reached".to_owned());
+            let ask = || std::future::ready(Err(answers.next().unwrap_or_else(refusal)));
+            let error = keep_asking(ask, RETRIES).await.err();
+            assert_eq!(matches!(error, Some(ChangeError::Refused(_))), failed <= RETRIES, "{error:?}");
         }
     }
 }
