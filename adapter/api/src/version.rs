@@ -115,3 +115,7 @@ pub const WITH_CHECKED_PATHS: u16 = 6;
 pub const WITH_SOURCE_SELECTION: u16 = 6;
 /// `ENTRIESREAD` is limited to the entries that were added.
 pub const WITH_BOUNDED_ENTRIES_READ: u16 = 6;
+/// Scripts are charged for the table that `LCS` fills.
+pub const WITH_LCS_COST: u16 = 6;
+/// An ACL rule that denies a category also revokes the first arguments that were allowed for its commands.
+pub const WITH_REVOKED_FIRST_ARGS: u16 = 6;

@@ -41,13 +41,11 @@ impl Set {
             }
         }
     }
+}
 
-    /// Allows or denies all commands of an ACL category.
-    pub(super) fn put_category(&mut self, category: &str, is_allowed: bool) {
-        for spec in command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL)) {
-            let each = std::iter::once(spec).chain(spec.subcommands);
-            each.filter(|spec| spec.categories().contains(&category))
-                .for_each(|spec| self.put(spec, is_allowed));
-        }
-    }
+/// The commands and subcommands of an ACL category.
+pub(super) fn in_category(category: &str) -> impl Iterator<Item = &'static Spec> {
+    let public = command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL));
+    let each = public.flat_map(|spec| std::iter::once(spec).chain(spec.subcommands));
+    each.filter(move |spec| spec.categories().contains(&category))
 }

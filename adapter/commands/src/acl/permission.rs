@@ -38,28 +38,45 @@ impl Denied {
 /// A command, its parent if it is a subcommand, and its arguments.
 pub type Called<'a, 'b> = (&'static Spec, Option<&'static Spec>, &'a [&'b [u8]]);
 
-/// Finds the keys of a call, and how each is used.
-type KeyUses = fn(&Spec, &[&[u8]]) -> Vec<(usize, &'static str)>;
+/// Where a call is checked.
+#[derive(Clone, Copy)]
+enum Stage {
+    /// On the node that received it.
+    Admission,
+    /// In a log entry of this cluster version, whose result must never change.
+    Log(u16),
+}
 
-/// The key uses for a check inside the log, whose result must never change. There, `RAFT.ONCE` and `RAFT.IF` need full
-/// access to their first argument. A client meets this only if its permissions change while the call is in flight.
-fn uses_in_log(spec: &Spec, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
-    match spec.name {
-        "raft.once" | "raft.if" => (1..args.len().min(2)).map(|index| (index, "RW access update")).collect(),
-        _ => spec.keys_and_uses(args),
+impl Stage {
+    fn version(self) -> u16 {
+        match self {
+            Self::Admission => u16::MAX,
+            Self::Log(version) => version,
+        }
+    }
+
+    /// The keys of a call, and how each is used. In the log, `RAFT.ONCE` and `RAFT.IF` need full access to their first
+    /// argument. A client meets this only if its permissions change while the call is in flight.
+    fn key_uses(self, spec: &Spec, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
+        match (self, spec.name) {
+            (Self::Log(_), "raft.once" | "raft.if") => {
+                (1..args.len().min(2)).map(|index| (index, "RW access update")).collect()
+            }
+            _ => spec.keys_and_uses(args),
+        }
     }
 }
 
 impl User {
     /// Checks whether the user may make a call. Nested calls are not checked; [`User::denied`] covers them.
     pub fn may(&self, called: Called<'_, '_>) -> Result<(), Denied> {
-        self.may_by(called, Spec::keys_and_uses)
+        self.may_by(called, Stage::Admission)
     }
 
-    fn may_by(&self, (spec, _, args): Called<'_, '_>, uses: KeyUses) -> Result<(), Denied> {
+    fn may_by(&self, (spec, _, args): Called<'_, '_>, stage: Stage) -> Result<(), Denied> {
         let mut why = None;
         for selector in &self.selectors {
-            match selector.check(spec, args, uses) {
+            match selector.check(spec, args, stage) {
                 Ok(()) => return Ok(()),
                 Err(denied) => why = why.max(Some(denied)),
             }
@@ -69,21 +86,25 @@ impl User {
 
     /// Checks a call and its nested calls. Returns the first denial and the call that it refers to.
     pub fn denied<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
-        self.denied_by(called, Spec::keys_and_uses)
+        self.denied_by(called, Stage::Admission)
     }
 
     /// Like `denied`, for use while a log entry is applied.
-    pub(crate) fn denied_in_log<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
-        self.denied_by(called, uses_in_log)
+    pub(crate) fn denied_in_log<'a, 'b>(
+        &self,
+        called: Called<'a, 'b>,
+        version: u16,
+    ) -> Option<(Denied, Called<'a, 'b>)> {
+        self.denied_by(called, Stage::Log(version))
     }
 
-    fn denied_by<'a, 'b>(&self, called: Called<'a, 'b>, uses: KeyUses) -> Option<(Denied, Called<'a, 'b>)> {
+    fn denied_by<'a, 'b>(&self, called: Called<'a, 'b>, stage: Stage) -> Option<(Denied, Called<'a, 'b>)> {
         if self.may_do_everything() {
             return None;
         }
         let mut next = Some(called);
         while let Some((spec, parent, args)) = next {
-            if let Err(denied) = self.may_by((spec, parent, args), uses) {
+            if let Err(denied) = self.may_by((spec, parent, args), stage) {
                 return Some((denied, (spec, parent, args)));
             }
             next = command::nested_call(spec, args).ok().flatten().map(|(spec, args)| (spec, None, args));
@@ -93,32 +114,45 @@ impl User {
 
     /// Rejects a call that the user may not make, with the error for the client.
     pub fn check(&self, called: Called<'_, '_>) -> Result<(), Stop> {
-        self.check_by(called, Spec::keys_and_uses)
+        self.check_by(called, Stage::Admission)
     }
 
     /// Like `check`, for use while a log entry is applied.
-    pub(crate) fn check_in_log(&self, called: Called<'_, '_>) -> Result<(), Stop> {
-        self.check_by(called, uses_in_log)
+    pub(crate) fn check_in_log(&self, called: Called<'_, '_>, version: u16) -> Result<(), Stop> {
+        self.check_by(called, Stage::Log(version))
     }
 
-    fn check_by(&self, called: Called<'_, '_>, uses: KeyUses) -> Result<(), Stop> {
-        match self.denied_by(called, uses) {
+    fn check_by(&self, called: Called<'_, '_>, stage: Stage) -> Result<(), Stop> {
+        match self.denied_by(called, stage) {
             Some((denied, called)) => {
                 Err(Stop::say(format!("NOPERM {}", self.text_of(denied, called, false))))
             }
-            None => self.may_sort(called.0, called.2),
+            None => self.may_sort_by(called.0, called.2, stage),
         }
     }
 
     /// Checks the `BY` and `GET` options of `SORT`. The keys that they read depend on the data, so they require read
     /// access to all keys.
     pub fn may_sort(&self, spec: &'static Spec, args: &[&[u8]]) -> Result<(), Stop> {
+        self.may_sort_by(spec, args, Stage::Admission)
+    }
+
+    /// Like `may_sort`, for use while a log entry is applied.
+    pub(crate) fn may_sort_in_log(
+        &self,
+        spec: &'static Spec,
+        args: &[&[u8]],
+        version: u16,
+    ) -> Result<(), Stop> {
+        self.may_sort_by(spec, args, Stage::Log(version))
+    }
+
+    fn may_sort_by(&self, spec: &'static Spec, args: &[&[u8]], stage: Stage) -> Result<(), Stop> {
         if !matches!(spec.name, "sort" | "sort_ro") || self.may_do_everything() {
             return Ok(());
         }
-        let reads_all = |selector: &Selector| {
-            selector.reads_all_keys() && selector.check(spec, args, Spec::keys_and_uses).is_ok()
-        };
+        let reads_all =
+            |selector: &Selector| selector.reads_all_keys() && selector.check(spec, args, stage).is_ok();
         if self.selectors.iter().any(reads_all) {
             return Ok(());
         }
@@ -161,11 +195,11 @@ impl User {
 }
 
 impl Selector {
-    fn check(&self, spec: &'static Spec, args: &[&[u8]], uses: KeyUses) -> Result<(), Denied> {
-        if !spec.flags.has(Flags::NO_AUTH) && !self.allows_command(spec, args) {
+    fn check(&self, spec: &'static Spec, args: &[&[u8]], stage: Stage) -> Result<(), Denied> {
+        if !spec.flags.has(Flags::NO_AUTH) && !self.allows_command(spec, args, stage.version()) {
             return Err(Denied::Command);
         }
-        let uses = uses(spec, args);
+        let uses = stage.key_uses(spec, args);
         // Key specs also list shard channels, flagged `not_key`.
         for (index, does) in uses.iter().filter(|(_, does)| !does.contains("not_key")) {
             if !self.allows_key(args[*index], Access::of(does)) {

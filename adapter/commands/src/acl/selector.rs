@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use adapter_api::Reply;
+use adapter_api::version::WITH_REVOKED_FIRST_ARGS;
 use bytes::Bytes;
 
-use super::commands::Set;
+use super::commands::{Set, in_category};
 use super::rules::{RuleError, has_space};
 use crate::command::spec::CATEGORIES;
 use crate::command::{Named, Spec, by_full_name, glob};
@@ -19,8 +20,9 @@ pub(super) struct Selector {
     /// The command rules start with `+@all`, so future commands are allowed too.
     begins_with_all: bool,
     allowed: Set,
-    /// For an otherwise denied command, the first arguments that allow it, in lower case.
-    first_args: BTreeMap<&'static str, Vec<Vec<u8>>>,
+    /// For an otherwise denied command, the first arguments that allow it, in lower case. Each has the cluster version
+    /// from which a later rule revokes it, if there is such a rule.
+    first_args: BTreeMap<&'static str, BTreeMap<Vec<u8>, Option<u16>>>,
     /// The command rules after the initial `+@all` or `-@all`. The flag is true for `+`.
     rules: Vec<(bool, String)>,
 }
@@ -118,7 +120,7 @@ impl Selector {
             [sign @ (b'+' | b'-'), b'@', category @ ..] => {
                 let is_named = |known: &&&str| known.as_bytes()[1..].eq_ignore_ascii_case(category);
                 let category = CATEGORIES.iter().find(is_named).ok_or(RuleError::Unknown)?;
-                self.allowed.put_category(category, *sign == b'+');
+                self.put_category(category, *sign == b'+');
                 self.note_rule(*sign == b'+', (*category).to_owned());
             }
             [b'+', name @ ..] => return self.allow(name),
@@ -207,10 +209,7 @@ impl Selector {
             return Err(RuleError::Syntax);
         }
         if spec.subcommands.is_empty() {
-            let known = self.first_args.entry(spec.name).or_default();
-            if !known.iter().any(|known| known.eq_ignore_ascii_case(first)) {
-                known.push(first.to_ascii_lowercase());
-            }
+            self.first_args.entry(spec.name).or_default().insert(first.to_ascii_lowercase(), None);
         } else {
             self.put(by_full_name(name).ok_or(RuleError::Unknown)?, true);
         }
@@ -224,6 +223,15 @@ impl Selector {
         self.first_args.remove(spec.name);
     }
 
+    fn put_category(&mut self, category: &str, is_allowed: bool) {
+        for spec in in_category(category) {
+            self.allowed.put(spec, is_allowed);
+            for revoked in self.first_args.get_mut(spec.name).into_iter().flat_map(BTreeMap::values_mut) {
+                *revoked = Some(WITH_REVOKED_FIRST_ARGS);
+            }
+        }
+    }
+
     /// Appends a command rule and removes the rules that it overrides.
     fn note_rule(&mut self, allows: bool, rule: String) {
         let is_void =
@@ -233,13 +241,9 @@ impl Selector {
     }
 
     /// Whether a command may be called with these arguments, whatever keys and channels they name.
-    pub(super) fn allows_command(&self, spec: &'static Spec, args: &[&[u8]]) -> bool {
-        let first = || args.get(1).map(|first| first.to_ascii_lowercase());
-        self.allowed.has(spec)
-            || self
-                .first_args
-                .get(spec.name)
-                .is_some_and(|known| first().is_some_and(|arg| known.contains(&arg)))
+    pub(super) fn allows_command(&self, spec: &'static Spec, args: &[&[u8]], version: u16) -> bool {
+        let first = || self.first_args.get(spec.name)?.get(&args.get(1)?.to_ascii_lowercase());
+        self.allowed.has(spec) || first().is_some_and(|revoked| revoked.is_none_or(|since| version < since))
     }
 
     pub(super) fn allows_key(&self, key: &[u8], access: Access) -> bool {

@@ -1,6 +1,7 @@
 use super::*;
 use crate::command::resolve;
 use adapter_api::error::Stop;
+use adapter_api::version::WITH_REVOKED_FIRST_ARGS;
 
 fn user(rules: &str) -> User {
     let mut user = User::new(b"ann");
@@ -70,6 +71,24 @@ fn a_refused_rule_changes_nothing_and_says_why() {
         let refused = changed.set(&rules.split(' ').map(str::as_bytes).collect::<Vec<_>>()).unwrap_err();
         assert!(matches!(&refused, Stop::Error(text) if text.contains(why)), "{rules}: {refused:?}");
         assert_eq!(changed, User::new(b"ann"), "{rules}");
+    }
+}
+
+#[test]
+fn a_denied_category_revokes_first_arguments_except_in_older_log_entries() {
+    for (rules, line, is_allowed) in [
+        ("+select|0 -@connection", "SELECT 0", false),
+        ("+select|0 +@connection -@fast", "SELECT 0", false),
+        ("+select|0 -@connection +select|1", "SELECT 0", false),
+        ("+select|0 -@connection +select|1", "SELECT 1", true),
+        ("+select|0 -@connection +select|0", "SELECT 0", true),
+        ("+select|0 -@write", "SELECT 0", true),
+        ("~* +sort|list -@write", "SORT list BY w_*", false),
+    ] {
+        let (ann, args) = (user(rules), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let in_log = |version| ann.check_in_log((resolve(&args).unwrap(), None, &args), version).is_ok();
+        assert_eq!([may(&ann, line), in_log(WITH_REVOKED_FIRST_ARGS)], [is_allowed; 2], "{rules}: {line}");
+        assert!(in_log(WITH_REVOKED_FIRST_ARGS - 1), "{rules}: {line}");
     }
 }
 

@@ -311,7 +311,7 @@ fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
     let spec = resolve(args)?;
     let parent =
         args.first().and_then(|name| super::lookup(name)).filter(|parent| !std::ptr::eq(*parent, spec));
-    user.check_in_log((spec, parent, args))
+    user.check_in_log((spec, parent, args), version)
 }
 
 #[cfg(test)]

@@ -157,14 +157,14 @@ impl<'r, 'k> Commands<'r, 'k> {
         }
         if let Some(user) = &self.terms.user {
             let parent = lookup(args[0]).filter(|parent| !std::ptr::eq(*parent, spec));
-            if let Some((denied, called)) = user.denied_in_log((spec, parent, args)) {
+            if let Some((denied, called)) = user.denied_in_log((spec, parent, args), self.terms.version) {
                 if let Some(told) = &mut self.told {
                     told.deny(user, denied, called);
                 }
                 let why = user.text_of(denied, called, false);
                 return Err(Stop::say(format!("ERR ACL failure in script: {why}")));
             }
-            user.may_sort(spec, args)?;
+            user.may_sort_in_log(spec, args, self.terms.version)?;
         }
         Ok(())
     }
@@ -321,7 +321,12 @@ impl Host for Commands<'_, '_> {
     fn may_call(&mut self, args: &[&[u8]]) -> Option<bool> {
         let spec = visible(args).filter(|spec| spec.version <= self.terms.version)?;
         let parent = lookup(args[0]).filter(|parent| !std::ptr::eq(*parent, spec));
-        Some(self.terms.user.as_ref().is_none_or(|user| user.denied_in_log((spec, parent, args)).is_none()))
+        Some(
+            self.terms
+                .user
+                .as_ref()
+                .is_none_or(|user| user.denied_in_log((spec, parent, args), self.terms.version).is_none()),
+        )
     }
 
     fn seed(&self) -> u64 {

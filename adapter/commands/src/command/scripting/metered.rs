@@ -395,6 +395,7 @@ where
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
+    use adapter_api::version::WITH_LCS_COST;
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
@@ -414,6 +415,18 @@ mod tests {
                 assert_eq!(metered.work() < 1000, is_cheap, "{call} {version}: {}", metered.work());
             }
         }
+    }
+
+    #[test]
+    fn lcs_is_charged_for_its_table_from_its_version() {
+        let (mut keyspace, value) = (MemoryKeyspace::new(1), [b'v'; 999]);
+        write(&mut keyspace, &[b"MSET", b"a", &value, b"b", &value], 1).unwrap();
+        let [before, after] = [WITH_LCS_COST - 1, WITH_LCS_COST].map(|version| {
+            let mut metered = Metered::new(&mut keyspace, version);
+            write(&mut metered, &[b"LCS", b"a", b"b", b"LEN"], 1).unwrap();
+            metered.work()
+        });
+        assert_eq!((before, after - before), (4 * STEP + 2 * (999 / BYTES), 4_000_000 / BYTES));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, Kind, gather};
+use adapter_api::version::WITH_LCS_COST;
 use bytes::Bytes;
 
 use crate::command::arg::{self, MAX_STRING, is};
@@ -57,6 +58,9 @@ pub(super) fn lcs(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     }
     let values = gather([1, 2].map(|index| keyspace.string(call.arg(index))))?;
     let [left, right]: [Bytes; 2] = [0, 1].map(|index| values[index].clone().unwrap_or_default());
+    if keyspace.cluster_version() >= WITH_LCS_COST {
+        keyspace.count_work(cells * size_of::<u32>() as u64);
+    }
     let table = Table::new(&left, &right);
     let len = Reply::Integer(i64::from(table.get(left.len(), right.len())));
     if options.len {
