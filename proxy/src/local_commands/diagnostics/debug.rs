@@ -1,5 +1,6 @@
 //! The `DEBUG` subcommands that test suites and operators use and that apply to this server.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,10 @@ use crate::resp::errors::RespError;
 
 /// The longest sleep.
 const MAX_SLEEP: Duration = Duration::from_secs(3600);
-/// The number of keys that `DEBUG POPULATE` writes per log entry.
+/// The most keys that `DEBUG POPULATE` writes per log entry.
 const KEYS_AT_ONCE: i64 = 1000;
+/// It also ends an entry that has reached this size.
+const BYTES_AT_ONCE: usize = 1 << 20;
 /// The longest value that POPULATE makes.
 const MAX_VALUE_BYTES: i64 = 1 << 20;
 /// The overhead of a `DUMP` payload: type, version and checksum.
@@ -134,19 +137,29 @@ async fn populate(context: &Context<'_>, count: &[u8], rest: &[&[u8]]) -> Outcom
     let size = rest.get(1).map(|size| arg::int_at_least(size, 0, NEGATIVE)).transpose()?;
     let size = size.map(|size| size.min(MAX_VALUE_BYTES) as usize).filter(|size| *size > 0);
     let in_log = LogContext::of_read(context.session.database);
-    let mut next = 0;
-    while next < count {
-        let mut commands = CommandBuffer::default();
-        for number in next..count.min(next + KEYS_AT_ONCE) {
+    let mut numbers = 0..count;
+    while !numbers.is_empty() {
+        let commands = next_entry(&mut numbers, |commands, number| {
             let key = [prefix, format!(":{number}").as_bytes()].concat();
             let mut value = format!("value:{number}").into_bytes();
             value.resize(size.unwrap_or(value.len()), 0);
-            in_log.push(&mut commands, &[b"SETNX", &key, &value]);
-        }
-        next += KEYS_AT_ONCE;
+            in_log.push(commands, &[b"SETNX", &key, &value]);
+        });
         context.shared.handle.propose(commands).await.map_err(|error| error.stop())?;
     }
     Ok(Reply::OK)
+}
+
+/// Takes as many numbers as fit one log entry.
+fn next_entry(numbers: &mut Range<i64>, push: impl Fn(&mut CommandBuffer, i64)) -> CommandBuffer {
+    let mut commands = CommandBuffer::default();
+    for number in numbers.take(KEYS_AT_ONCE as usize) {
+        push(&mut commands, number);
+        if commands.bytes().len() >= BYTES_AT_ONCE {
+            break;
+        }
+    }
+    commands
 }
 
 /// `DEBUG PROTOCOL type`: a value of each type.
@@ -191,6 +204,16 @@ mod tests {
         for n in KEYS_AT_ONCE - 1..=KEYS_AT_ONCE + 1 {
             let replies = Fixture::start().await.run(&format!("DEBUG POPULATE {n};DBSIZE")).await;
             assert_eq!(replies, format!("+OK\r\n:{n}\r\n"));
+        }
+    }
+
+    #[test]
+    fn populate_ends_an_entry_at_the_byte_limit() {
+        // A command of one argument is stored with two lengths.
+        for (bytes, taken) in [(BYTES_AT_ONCE - 1, 2), (BYTES_AT_ONCE, 1), (BYTES_AT_ONCE + 1, 1)] {
+            let mut numbers = 0..KEYS_AT_ONCE;
+            next_entry(&mut numbers, |commands, _| commands.push(&[&vec![0; bytes - 8]]));
+            assert_eq!(numbers.start, taken);
         }
     }
 
