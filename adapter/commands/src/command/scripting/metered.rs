@@ -426,7 +426,7 @@ mod tests {
             write(&mut metered, &[b"LCS", b"a", b"b", b"LEN"], 1).unwrap();
             metered.work()
         });
-        assert_eq!((before, after - before), (4 * STEP + 2 * (999 / BYTES), 4_000_000 / BYTES));
+        assert_eq!((before, after - before), (5 * STEP + 2 * (999 / BYTES), 4_000_000 / BYTES));
     }
 
     #[test]
