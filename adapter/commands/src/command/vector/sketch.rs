@@ -7,6 +7,8 @@
 
 use std::ops::RangeInclusive;
 
+use wide::{i8x16, i16x16, i32x8};
+
 use super::math;
 
 /// Outside these norms, the exact distance is itself too imprecise for a bound.
@@ -65,8 +67,16 @@ impl Query {
     }
 }
 
-/// Integer sums are associative, so the compiler uses vector instructions.
+/// Uses the processor's 16-bit multiply-add, which the compiler does not choose for a plain loop.
 fn dot(query: &[i16], sketch: &[u8]) -> i32 {
-    let product = |(ours, theirs): (&i16, &u8)| i32::from(*ours).wrapping_mul(theirs.cast_signed().into());
-    query.iter().zip(sketch).map(product).fold(0, i32::wrapping_add)
+    let ((ours, our_rest), (theirs, their_rest)) = (query.as_chunks(), sketch.as_chunks());
+    let products = |(ours, theirs): (&[i16; 16], &[u8; 16])| {
+        i16x16::from_array(*ours).dot(i16x16::from_i8x16(i8x16::from_array(theirs.map(u8::cast_signed))))
+    };
+    let sums = ours.iter().zip(theirs).map(products).fold(i32x8::ZERO, |sums, products| sums + products);
+    let rest = our_rest
+        .iter()
+        .zip(their_rest)
+        .map(|(ours, theirs)| i32::from(*ours) * i32::from(theirs.cast_signed()));
+    rest.fold(sums.reduce_add(), i32::wrapping_add)
 }
