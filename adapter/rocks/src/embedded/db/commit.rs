@@ -150,6 +150,7 @@ impl Store {
             self.write_sets.add(is_cleared, &ranges, &effects);
             self.update_cache(&effects, false);
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
+            self.scan_cache.add(is_cleared, &ranges, &effects);
             self.set_state(state);
         }
         // Flush outside the commit lock, which blocks readers.
@@ -170,6 +171,7 @@ impl Store {
         self.announce(&state);
         self.note_deadlines(&commits, &effects)?;
         self.write_sets.add(is_cleared, &ranges, &effects);
+        self.scan_cache.add(is_cleared, &ranges, &effects);
         let record_fill = {
             let mut buffer = self.records_mut();
             for (place, effect) in &records {

@@ -3,7 +3,7 @@
 use crate::embedded::db::schema::{KeyBuf, version_start};
 
 /// The keys in `lower..upper`, or from `lower` on if there is no `upper`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyRange {
     pub(crate) lower: KeyBuf,
     pub(crate) upper: Option<KeyBuf>,
@@ -18,6 +18,11 @@ impl KeyRange {
     /// The keys from `lower` on.
     pub(crate) fn from(lower: KeyBuf) -> Self {
         Self { lower, upper: None }
+    }
+
+    /// Whether it intersects `from..to`.
+    pub(crate) fn overlaps(&self, from: &[u8], to: &[u8]) -> bool {
+        self.lower.as_slice() < to && self.upper.as_deref().is_none_or(|upper| from < upper)
     }
 
     /// Whether it cannot contain any key.

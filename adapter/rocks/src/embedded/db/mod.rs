@@ -15,6 +15,7 @@
 //! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
+//! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`compaction`] | size estimates and manual compaction |
 //! | [`tombstones`] | bounding the cost of tombstones |
@@ -39,6 +40,7 @@ pub(crate) mod row;
 mod row_cache;
 pub(crate) mod rows;
 pub(crate) mod scan;
+pub(crate) mod scan_cache;
 pub(crate) mod schema;
 pub(crate) mod state;
 pub(crate) mod store;

@@ -24,6 +24,7 @@ use crate::embedded::db::record_cache::RecordCache;
 use crate::embedded::db::removal::Removal;
 use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::Layers;
+use crate::embedded::db::scan_cache::ScanCache;
 use crate::embedded::db::schema::{Family, KeyBuf, meta_key, take_u64, version_start};
 use crate::embedded::db::state::{FORMAT, FORMAT_EXTENDED, FORMAT_OF_DATABASES, STATE_KEY, State};
 use crate::embedded::db::tombstones::Tombstones;
@@ -65,6 +66,7 @@ pub(crate) struct Store {
     /// The size at which the active generation should be sealed, bytes.
     pub(super) seal_rows_at: usize,
     pub(super) row_cache: RowCache,
+    pub(crate) scan_cache: ScanCache,
     pub(super) write_sets: WriteSets,
     pub(super) chores: MaintenanceQueue,
     pub(super) is_compacting: AtomicBool,
@@ -198,6 +200,7 @@ impl Store {
             layers: Mutex::default(),
             seal_rows_at: (memory / 8).min(MAX_BUFFERED_ROW_BYTES),
             row_cache: RowCache::new(memory / 4),
+            scan_cache: ScanCache::new(cache, setup.storage.block_cache_bytes),
             write_sets: WriteSets::default(),
             chores: MaintenanceQueue::default(),
             is_compacting: AtomicBool::new(false),

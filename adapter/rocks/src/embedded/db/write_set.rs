@@ -55,7 +55,7 @@ pub(crate) fn writes_to(ranges: &[RangeDeletion], effects: &AllEffects, version:
 
 fn overlaps(ranges: &[RangeDeletion], version: u64) -> bool {
     let rows = version_range(version);
-    ranges.iter().any(|(_, from, to)| rows.lower < *to && rows.upper.as_ref().is_none_or(|end| from < end))
+    ranges.iter().any(|(_, from, to)| rows.overlaps(from, to))
 }
 
 /// The write sets of a store that are still in use.

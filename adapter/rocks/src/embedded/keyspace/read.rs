@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{ranges_from, split_name};
+use crate::embedded::db::scan::Visitor;
 use crate::embedded::db::schema::{
     Family, Record, deadline_key, decode_score, meta_start, place_key, record_key, split_deadline_key,
     split_meta_key, split_place_key, split_record_key,
@@ -320,12 +321,16 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         visit: &mut RecordVisitor<'_>,
     ) -> Outcome<()> {
         let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(()) };
+        let Some((record, version)) = self.content(key)? else { return Ok(()) };
         let range = KeyRange::new(record_key(version, from), record_key(version, to));
-        self.source
-            .scan(Family::Elements, &range, direction, &mut |place, record| {
-                Ok(visit(split_record_key(place)?, record))
-            })
-            .map(drop)
+        let stored = |visit: &mut Visitor<'_>| self.source.scan(Family::Elements, &range, direction, visit);
+        let visit = &mut |place: &[u8], record: &[u8]| Ok(visit(split_record_key(place)?, record));
+        // Every search of a vector set scans the same range.
+        let is_repeated = record.kind == Kind::VectorSet && direction == Direction::Forward;
+        match self.source.cached_commits().filter(|_| is_repeated) {
+            Some(commits) => self.source.store().scan_cache.scan(&range, commits, stored, visit),
+            None => stored(visit),
+        }
+        .map(drop)
     }
 }

@@ -20,6 +20,7 @@ use crate::embedded::db::names::name_of;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Effect, Layers, bounds};
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
+use crate::embedded::db::scan_cache::CommitCount;
 use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
@@ -61,7 +62,7 @@ enum Isolation<'s> {
     /// No commit becomes visible meanwhile. The layers are taken by the first read of a row, and dropped first.
     CommitsPinned { layers: OnceCell<Layers>, _commits: CommitPin<'s> },
     /// A snapshot, overlaid with copies of some keys' records and buffered rows.
-    Detached(Box<(Snapshot<'s>, State, AllEffects)>),
+    Detached(Box<(Snapshot<'s>, State, AllEffects, CommitCount)>),
     /// A snapshot with everything, taken by the first look-up.
     Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
 }
@@ -140,7 +141,8 @@ impl<'s> View<'s> {
                 }
             }
         }
-        let isolation = Isolation::Detached(Box::new((store.raw_snapshot(), state, copy)));
+        let isolation =
+            Isolation::Detached(Box::new((store.raw_snapshot(), state, copy, store.scan_cache.commits())));
         Ok(Some(Self::isolated(store, now_ms, ViewBudget::Unhurried, isolation).of(database)))
     }
 
@@ -294,7 +296,7 @@ impl Reader for StoreReader<'_> {
             }
             (Isolation::Detached(_), Family::Deadlines) => Err(Stop::Pending),
             (Isolation::Detached(detached), _) => {
-                let (snapshot, _, copy) = &**detached;
+                let (snapshot, _, copy, _) = &**detached;
                 self.store.scan(
                     &scan,
                     [&copy[family as usize]].into_iter(),
@@ -302,6 +304,13 @@ impl Reader for StoreReader<'_> {
                     visit,
                 )
             }
+        }
+    }
+
+    fn cached_commits(&self) -> Option<CommitCount> {
+        match &self.isolation {
+            Isolation::Detached(detached) => Some(detached.3),
+            _ => None,
         }
     }
 
