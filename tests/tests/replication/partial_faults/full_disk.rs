@@ -105,14 +105,18 @@ fn use_up_the_reserves(nodes: usize) {
     let deletion = redis::Cmd::del(noise(16 << 10));
     // Together, these exceed the reserve of 16 MiB.
     assert!((0..1100).any(|_| deletion.exec(&mut connections[0]).is_err()));
-    for connection in &mut connections {
-        wait_for("the refusal of a deletion", || {
-            let outcome = deletion.exec(connection).inspect_err(|error| println!("{error}"));
-            outcome.is_err_and(|error| text_of(&error).contains("reserve is used up"))
+    for index in 0..3 {
+        // A deletion in flight when the reserve ends has an unknown outcome, so the node closes its connection.
+        wait_for("the refusal of a deletion", || match deletion.exec(&mut cluster.connect(index)) {
+            Err(error) if !error.is_connection_dropped() => {
+                println!("{error}");
+                text_of(&error).contains("reserve is used up")
+            }
+            _ => false,
         });
     }
     drop(fillers);
-    count_until(&mut connections[0], true);
+    count_until(&mut cluster.connect(0), true);
 }
 
 #[test]
