@@ -62,9 +62,16 @@ enum Isolation<'s> {
     /// No commit becomes visible meanwhile. The layers are taken by the first read of a row, and dropped first.
     CommitsPinned { layers: OnceCell<Layers>, _commits: CommitPin<'s> },
     /// A snapshot, overlaid with copies of some keys' records and buffered rows.
-    Detached(Box<(Snapshot<'s>, State, AllEffects, CommitCount)>),
+    Detached(Box<Detached<'s>>),
     /// A snapshot with everything, taken by the first look-up.
     Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
+}
+
+struct Detached<'s> {
+    snapshot: Snapshot<'s>,
+    state: State,
+    copy: AllEffects,
+    commits: CommitCount,
 }
 
 /// The store, as one command sees it.
@@ -141,8 +148,8 @@ impl<'s> View<'s> {
                 }
             }
         }
-        let isolation =
-            Isolation::Detached(Box::new((store.raw_snapshot(), state, copy, store.scan_cache.commits())));
+        let (snapshot, commits) = (store.raw_snapshot(), store.scan_cache.commits());
+        let isolation = Isolation::Detached(Box::new(Detached { snapshot, state, copy, commits }));
         Ok(Some(Self::isolated(store, now_ms, ViewBudget::Unhurried, isolation).of(database)))
     }
 
@@ -183,7 +190,7 @@ impl<'s> StoreReader<'s> {
         match &self.isolation {
             Isolation::SingleLookup { used, .. } if used.replace(true) => Err(Stop::Pending),
             Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => Ok(None),
-            Isolation::Detached(detached) => Ok(Some((&detached.0, &detached.1))),
+            Isolation::Detached(detached) => Ok(Some((&detached.snapshot, &detached.state))),
             Isolation::Snapshot(cell) => {
                 let pinned = match cell.get() {
                     Some(pinned) => pinned,
@@ -260,11 +267,13 @@ impl Reader for StoreReader<'_> {
                 let counted = |value: &[u8]| self.spend(value.len() as u64 / BYTES).map(|()| decode(value));
                 return self.store.row(layers, family, RowKey::of(key), counted)?.transpose();
             }
-            (Isolation::Detached(detached), _) => match detached.2[family as usize].get(&RowKey::of(key)) {
-                Some(effect) => return Ok(effect.value.as_deref().map(decode)),
-                None if family == Family::Meta => return Err(Stop::Pending),
-                None => {}
-            },
+            (Isolation::Detached(detached), _) => {
+                match detached.copy[family as usize].get(&RowKey::of(key)) {
+                    Some(effect) => return Ok(effect.value.as_deref().map(decode)),
+                    None if family == Family::Meta => return Err(Stop::Pending),
+                    None => {}
+                }
+            }
             (Isolation::Snapshot(_), _) => {}
         }
         let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
@@ -296,7 +305,7 @@ impl Reader for StoreReader<'_> {
             }
             (Isolation::Detached(_), Family::Deadlines) => Err(Stop::Pending),
             (Isolation::Detached(detached), _) => {
-                let (snapshot, _, copy, _) = &**detached;
+                let Detached { snapshot, copy, .. } = &**detached;
                 self.store.scan(
                     &scan,
                     [&copy[family as usize]].into_iter(),
@@ -309,7 +318,7 @@ impl Reader for StoreReader<'_> {
 
     fn cached_commits(&self) -> Option<CommitCount> {
         match &self.isolation {
-            Isolation::Detached(detached) => Some(detached.3),
+            Isolation::Detached(detached) => Some(detached.commits),
             _ => None,
         }
     }
