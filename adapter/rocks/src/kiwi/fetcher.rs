@@ -19,6 +19,7 @@ use super::client::{Client, Request, RequestError};
 use super::connection_state::ConnectionState;
 use super::list_locks::ListLocks;
 use super::queries::{queries, sort_key, split_reply};
+use super::read_ahead::ClientSeries;
 use super::value_cache::ValueCache;
 use super::write_behind::resolve_pending_op;
 use crate::embedded::db::store::Store;
@@ -89,6 +90,7 @@ struct FetchLoop {
     connection: watch::Receiver<ConnectionState>,
     cache: Arc<ValueCache>,
     lists: Arc<ListLocks>,
+    series: ClientSeries,
     /// Rounds are padded to [`KIWI_BATCH`] requests.
     hurry: bool,
     runtime: Handle,
@@ -111,6 +113,7 @@ impl Fetcher {
             connection,
             cache,
             lists,
+            series: ClientSeries::default(),
             hurry,
             runtime: Handle::current(),
             waiting: Semaphore::new(MAX_WAITING),
@@ -131,6 +134,11 @@ impl Fetcher {
 
     pub(super) fn cache(&self) -> &Arc<ValueCache> {
         &self.fetch_loop.cache
+    }
+
+    /// The values that later commands are likely to need, given the first misses of one.
+    pub(super) fn next_in_series(&self, needs: &[RemoteValue]) -> Result<Vec<RemoteValue>, StorageError> {
+        self.fetch_loop.series.after(&self.store(), needs, self.cache().capacity())
     }
 
     /// Whether Kiwi is connected and answers.

@@ -1,14 +1,15 @@
-//! Predicts the keys of a script that counts through names such as `job:17`, `job:18`.
+//! Predicts the keys of a script or a client that counts through names such as `job:17`, `job:18`.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The number of keys in the first prediction, its growth, and its limit.
+/// The number of keys in the first prediction, and its growth.
 const FIRST_WINDOW: u64 = 16;
 const GROWTH: u64 = 8;
-const MAX_WINDOW: u64 = 4096;
 /// How many numbers in a key, from its end, may be the counter.
 const MAX_NUMBERS: usize = 3;
+/// With this many patterns, all are forgotten.
+const MAX_PATTERNS: usize = 4096;
 
 /// The text before and after a counter.
 type Pattern = (Vec<u8>, Vec<u8>);
@@ -18,8 +19,12 @@ type Pattern = (Vec<u8>, Vec<u8>);
 pub(super) struct KeySeries(HashMap<Pattern, (u64, u64)>);
 
 impl KeySeries {
-    /// Records a missed key. If it is close to the last one of its pattern, returns the keys that follow.
-    pub(super) fn predict(&mut self, key: &[u8]) -> Vec<Vec<u8>> {
+    /// Records a missed key. If it is close to the last one of its pattern, returns the keys that follow: at most
+    /// `max_window` for each of its numbers.
+    pub(super) fn predict(&mut self, key: &[u8], max_window: u64) -> Vec<Vec<u8>> {
+        if self.0.len() >= MAX_PATTERNS {
+            self.0.clear();
+        }
         let mut predicted = Vec::new();
         for digits in numbers(key).take(MAX_NUMBERS) {
             let (before, text, after) = (&key[..digits.start], &key[digits.clone()], &key[digits.end..]);
@@ -34,7 +39,7 @@ impl KeySeries {
                 let width = if text[0] == b'0' { text.len() } else { 0 };
                 let name = |next: u64| [before, format!("{next:0width$}").as_bytes(), after].concat();
                 predicted.extend((1..=*window).map_while(|offset| step(number, offset)).map(name));
-                *window = (*window * GROWTH).min(MAX_WINDOW);
+                *window = (*window * GROWTH).min(max_window);
             } else if distance > 0 {
                 *window = FIRST_WINDOW;
             }
@@ -61,12 +66,14 @@ mod tests {
     use super::*;
     use crate::embedded::tests::around;
 
+    const MAX_WINDOW: u64 = 4096;
+
     fn misses(keys: impl Iterator<Item = String>) -> usize {
         let (mut series, mut known, mut misses) = (KeySeries::default(), HashSet::new(), 0);
         for key in keys {
             if !known.contains(key.as_bytes()) {
                 misses += 1;
-                known.extend(series.predict(key.as_bytes()));
+                known.extend(series.predict(key.as_bytes(), MAX_WINDOW));
             }
         }
         misses
@@ -93,9 +100,20 @@ mod tests {
     }
 
     #[test]
+    fn patterns_are_forgotten_at_their_limit() {
+        let is_kept = |patterns: usize| {
+            let mut series = KeySeries::default();
+            (0..patterns).for_each(|len| drop(series.predict(format!("{}1", "k".repeat(len)).as_bytes(), 1)));
+            !series.predict(b"2", 1).is_empty()
+        };
+        assert_eq!(around(MAX_PATTERNS).map(is_kept), [true, false, false]);
+    }
+
+    #[test]
     fn the_window_stops_growing_at_its_limit() {
         let mut series = KeySeries::default();
-        let largest = (0..9).map(|number| series.predict(number.to_string().as_bytes()).len() as u64).max();
+        let largest =
+            (0..9).map(|number| series.predict(number.to_string().as_bytes(), MAX_WINDOW).len() as u64).max();
         assert_eq!(largest, Some(MAX_WINDOW));
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 use adapter_api::Batch;
 use adapter_api::error::StorageError;
@@ -25,6 +26,14 @@ const MAX_BYTES: u64 = 16 << 20;
 const HASH_ROUNDS: u32 = 6;
 /// Longer arguments are assumed not to be keys.
 const MAX_KEY: usize = 1024;
+/// The keys of a series that are read ahead at once within a command or run.
+const SERIES_WINDOW: u64 = 4096;
+/// The same across commands, and the bytes of their values. They are small because a single reply waits for them.
+const CLIENT_SERIES_WINDOW: u64 = 256;
+const CLIENT_SERIES_BYTES: u64 = 512 << 10;
+/// Values that are read ahead across commands take at most one part in this many of the cache, which would otherwise
+/// evict them before their first use.
+const CACHE_PARTS: u64 = 64;
 
 /// What has been read ahead for one command or run, by the version of the content.
 #[derive(Default)]
@@ -56,7 +65,7 @@ impl ReadAhead {
             *span = span.start.min(places.start)..span.end.max(places.end);
         }
         let bytes = MAX_BYTES / missed.len().max(1) as u64;
-        let mut ahead = self.in_series(store, needs)?;
+        let mut ahead = in_series(store, needs, MAX_BYTES, |key| self.series.predict(key, SERIES_WINDOW))?;
         for (content, span, value_len) in missed.into_values() {
             let most = (bytes / value_len.max(1)).min(MAX_WINDOW);
             if span.is_empty() {
@@ -74,19 +83,6 @@ impl ReadAhead {
             }
         }
         Ok(ahead)
-    }
-
-    /// The first values of the keys that are likely to follow, if the attempt has stopped at one key.
-    fn in_series(&mut self, store: &Store, needs: &[RemoteValue]) -> Result<Vec<RemoteValue>, StorageError> {
-        let only = needs.first().filter(|(first, _)| needs.iter().all(|(id, _)| id.key == first.key));
-        let Some((database, key)) =
-            only.map(|(id, _)| split_name(&id.key)).filter(|(_, key)| key.len() <= MAX_KEY)
-        else {
-            return Ok(Vec::new());
-        };
-        let names: Vec<_> =
-            self.series.predict(key).iter().map(|key| name_of(database, key).to_vec()).collect();
-        store.first_remote_values(&names, FIRST_WINDOW, MAX_BYTES)
     }
 
     /// The positions before and after the missed ones. The window grows while a list is read in one direction.
@@ -130,6 +126,43 @@ impl ReadAhead {
     }
 }
 
+/// Reads ahead for clients that count through keys with one command for each.
+#[derive(Default)]
+pub(super) struct ClientSeries(Mutex<KeySeries>);
+
+impl ClientSeries {
+    /// The values to add to a cache of `cache_bytes` after a command's first misses.
+    pub(super) fn after(
+        &self,
+        store: &Store,
+        needs: &[RemoteValue],
+        cache_bytes: u64,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let series = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match CLIENT_SERIES_BYTES.min(cache_bytes / CACHE_PARTS) {
+            0 => Ok(Vec::new()),
+            bytes => in_series(store, needs, bytes, |key| series().predict(key, CLIENT_SERIES_WINDOW)),
+        }
+    }
+}
+
+/// The first values of the keys that are likely to follow, if an attempt has stopped at one key.
+fn in_series(
+    store: &Store,
+    needs: &[RemoteValue],
+    bytes: u64,
+    predict: impl FnOnce(&[u8]) -> Vec<Vec<u8>>,
+) -> Result<Vec<RemoteValue>, StorageError> {
+    let only = needs.first().filter(|(first, _)| needs.iter().all(|(id, _)| id.key == first.key));
+    let Some((database, key)) =
+        only.map(|(id, _)| split_name(&id.key)).filter(|(_, key)| key.len() <= MAX_KEY)
+    else {
+        return Ok(Vec::new());
+    };
+    let names: Vec<_> = predict(key).iter().map(|key| name_of(database, key).to_vec()).collect();
+    store.first_remote_values(&names, FIRST_WINDOW, bytes)
+}
+
 /// The first values of every key that the arguments of the batches may name. A script that fails at a missing value
 /// reveals only one key per attempt.
 pub(super) fn named_in(store: &Store, batches: &[Batch]) -> Result<Vec<RemoteValue>, StorageError> {
@@ -152,10 +185,12 @@ pub(super) fn named_in(store: &Store, batches: &[Batch]) -> Result<Vec<RemoteVal
 mod tests {
     use std::collections::HashSet;
 
+    use adapter_api::KeyspaceMut;
     use adapter_api::batch::{Batch, CommandBuffer};
 
     use super::*;
     use crate::embedded::db::schema::Record;
+    use crate::embedded::offload::remote::ValueId;
     use crate::embedded::offload::value_ref::{Value, ValuePointer};
     use crate::embedded::tests::{around, commit, new_store, put_remote_list};
 
@@ -174,6 +209,31 @@ mod tests {
             [FIRST_WINDOW - 1, FIRST_WINDOW, FIRST_WINDOW]
         );
         assert_eq!(around(MAX_BYTES).map(|len| ahead(2, len)), [1, 1, 0]);
+    }
+
+    #[test]
+    fn reading_ahead_across_commands_is_limited_by_count_bytes_and_cache_size() {
+        let (_dir, store) = new_store();
+        let largest = |len: u64, cache_bytes| {
+            let (pointer, series) = (ValuePointer { len, hash: 0 }, ClientSeries::default());
+            let key = |number: u64| format!("k{number}");
+            commit(&store, |txn| {
+                (0..2 * CLIENT_SERIES_WINDOW).try_for_each(|number| {
+                    let key = key(number).into_bytes();
+                    txn.remove(&key)?;
+                    txn.save(&key, None, Some(Record::inline(len)), Value::Remote(pointer))
+                })
+            });
+            store.lock_and_drain().unwrap();
+            let miss = |number| [(ValueId { key: key(number).into(), part: Part::String }, pointer)];
+            (0..6)
+                .map(|number| series.after(&store, &miss(number), cache_bytes).unwrap().len())
+                .max()
+                .unwrap()
+        };
+        assert_eq!(largest(1, u64::MAX) as u64, CLIENT_SERIES_WINDOW);
+        assert_eq!(around(CLIENT_SERIES_BYTES).map(|len| largest(len, u64::MAX)), [2, 1, 1]);
+        assert_eq!(around(CACHE_PARTS).map(|cache_bytes| largest(1, cache_bytes)), [0, 1, 1]);
     }
 
     #[test]

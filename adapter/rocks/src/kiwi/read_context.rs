@@ -106,6 +106,9 @@ impl ReadContext {
         let (needs, known) = (self.take_needs(), self.fetched.get_mut().len());
         let is_poor = !was_cut_short && needs.len() * 2 <= known;
         self.waits = None;
+        if known == 0 {
+            extra.extend(fetcher.next_in_series(&needs)?);
+        }
         // A plain read collects all of its missing values by itself.
         if self.expects_many || known > 0 && needs.len() == 1 {
             extra.extend(self.read_ahead.get_mut().around(&fetcher.store(), &needs)?);

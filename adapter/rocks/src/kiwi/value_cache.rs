@@ -101,6 +101,10 @@ impl ValueCache {
         self.pinned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn capacity(&self) -> u64 {
+        self.values.as_ref().map_or(0, Cache::capacity)
+    }
+
     /// Whether more than a quarter of the capacity is free.
     pub(super) fn has_room(&self) -> bool {
         self.values.as_ref().is_some_and(|values| values.weight() < values.capacity() / 4 * 3)

@@ -128,6 +128,22 @@ fn the_cache_is_warmed_after_a_restart() {
 }
 
 #[test]
+fn a_client_that_counts_through_keys_rarely_misses() {
+    engine::on_each_kiwi(|engine| {
+        let settings = [("storage.keep_values", "0"), ("storage.cache_size", "2097152")];
+        let mut cluster = Cluster::start_with(&[engine], &settings);
+        set_numbers(&mut cluster.connect(0), "key", 40_000);
+        restart_and_warm(&mut cluster);
+        let (client, before) = (&mut cluster.connect(0), counter(&cluster, 0, "cache_misses"));
+        for number in 1..=1000 {
+            assert_eq!(client.get(format!("key{number}")), Ok(number));
+        }
+        let misses = counter(&cluster, 0, "cache_misses") - before;
+        assert!((1..50).contains(&misses), "{misses}");
+    });
+}
+
+#[test]
 fn warming_loads_everything_around_the_size_of_a_step() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start_with(&[engine], &[("storage.keep_values", "0")]);
