@@ -203,7 +203,7 @@ impl Run {
         Ok((evidence, recovered))
     }
 
-    /// Waits until every node serves a write and a read. Returns the time that this took.
+    /// Waits until every node serves a write and a read, and reports a majority. Returns the time that this took.
     fn recover(&mut self, round: &Round) -> Result<Duration> {
         let began = Instant::now();
         let mut left = self.deployment.members();
@@ -233,7 +233,15 @@ impl Run {
     fn probe(&self, slot: usize, round: usize) -> std::result::Result<(), String> {
         self.deployment.ask_within(slot, &format!("SET probe{round}:{slot} done"), PROBE)?;
         let frame = self.deployment.ask_within(slot, &format!("GET probe{round}:{slot}"), PROBE)?;
-        if frame.bytes() == Some(b"done") { Ok(()) } else { Err(format!("{frame:?}")) }
+        if frame.bytes() != Some(b"done") {
+            return Err(format!("{frame:?}"));
+        }
+        // A node serves commands a moment before it notices the majority, and disconnects blocked clients until then.
+        let frame = self.deployment.ask_within(slot, "INFO replication", PROBE)?;
+        match frame.bytes().map(String::from_utf8_lossy) {
+            Some(info) if !info.contains("master_link_status:down") => Ok(()),
+            info => Err(format!("it reports no majority: {info:?}")),
+        }
     }
 
     /// Blocks a client on every node at once, and checks that a push through another node wakes each.
