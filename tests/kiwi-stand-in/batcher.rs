@@ -147,6 +147,7 @@ async fn gather(requests: &mut mpsc::Receiver<Request>, batch: &mut Vec<Request>
 }
 
 fn run(batch: Vec<Request>, store: &mut Store, settings: &Settings) {
+    store.costs.add_batch();
     for Request { args, reply } in batch {
         let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
         // The client may have disconnected.

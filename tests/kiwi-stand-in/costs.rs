@@ -9,6 +9,7 @@ use adapter::command::arg;
 pub(crate) const COMMAND: &[u8] = b"stand-in.costs";
 
 /// The calls of each command, and under `name:work`, the elements or bytes that it went through needlessly.
+/// `batches` counts the batches.
 #[derive(Debug, Default)]
 pub(crate) struct Costs(BTreeMap<String, u64>);
 
@@ -28,6 +29,10 @@ impl Costs {
         if work > 0 {
             *self.0.entry(format!("{name}:work")).or_default() += work;
         }
+    }
+
+    pub(crate) fn add_batch(&mut self) {
+        *self.0.entry("batches".to_owned()).or_default() += 1;
     }
 
     /// All counters.

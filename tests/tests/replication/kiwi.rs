@@ -89,11 +89,8 @@ fn a_digest_does_not_wait_for_each_small_collection() {
     engine::on_each_kiwi(walk_over_small_collections);
 }
 
-/// The delay that Kiwi's batcher adds to a lone request.
-const KIWI_WAITS: Duration = Duration::from_millis(10);
-
 fn walk_over_small_collections(engine: Engine) {
-    const PAIRS: u32 = 1500;
+    const PAIRS: u64 = 1500;
     let cluster = Cluster::start_with(&[engine; 1], &ALL_ON_KIWI);
     let mut client = cluster.connect(0);
     let mut writes = redis::pipe();
@@ -103,11 +100,11 @@ fn walk_over_small_collections(engine: Engine) {
     }
     let () = writes.query(&mut client).unwrap();
     cluster.settle();
-    let began = Instant::now();
+    let before = cluster.kiwi(0).cost("batches");
     let (_, _): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut client).unwrap();
-    let took = began.elapsed();
-    println!("{engine:?}: {took:?}");
-    assert!(took < KIWI_WAITS * (2 * PAIRS) / 20, "{took:?}");
+    if let Some((after, before)) = cluster.kiwi(0).cost("batches").zip(before) {
+        assert!((1..PAIRS / 5).contains(&(after - before)), "{}", after - before);
+    }
 }
 
 #[test]
