@@ -156,6 +156,25 @@ fn pushes_onto_a_long_list_are_coalesced() {
 }
 
 #[test]
+fn a_key_that_is_written_without_a_pause_still_reaches_kiwi() {
+    on_each(|cluster, client| {
+        let mut kiwi = cluster.kiwi(0).connect();
+        std::thread::scope(|scope| {
+            let watcher = scope.spawn(|| {
+                let mut seen = BTreeSet::new();
+                wait_for("five flushes", || {
+                    seen.extend(ask::<Option<u64>>(&mut kiwi, "GET count").unwrap());
+                    seen.len() == 5
+                });
+            });
+            while !watcher.is_finished() {
+                ask::<()>(client, "INCR count").unwrap();
+            }
+        });
+    });
+}
+
+#[test]
 fn pushed_elements_are_sent_once() {
     engine::on_each_kiwi(|engine| {
         // Short elements stay in the index.

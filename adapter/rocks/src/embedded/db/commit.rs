@@ -63,6 +63,7 @@ impl Store {
         records: impl Iterator<Item = (&'p [u8], Option<&'p [u8]>)>,
     ) -> DirtySet {
         if self.dirty_log.is_some() {
+            dirty.keys.reserve(records.size_hint().0);
             for (place, _) in records.filter(|(_, record)| is_change(*record)) {
                 if let Ok((_, key)) = split_meta_key(place) {
                     dirty.keys.entry(key.to_vec()).or_default();

@@ -4,12 +4,13 @@
 //! are not logged: a flush reads the current ones from the store. So repeated changes coalesce, and flushing is
 //! idempotent.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::StorageError;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ pub(crate) struct DirtySet {
     /// Everything was removed before the changes in `keys`.
     pub(crate) cleared: bool,
     /// The keys whose record, or any part of whose content, may have changed.
-    pub(crate) keys: BTreeMap<Vec<u8>, DirtyParts>,
+    pub(crate) keys: HashMap<Vec<u8>, DirtyParts, BytesHash>,
 }
 
 /// Dirty parts of a key's content: their families and their keys therein. Content under a new version has none
@@ -84,6 +85,8 @@ impl DirtySet {
 pub(crate) const SEGMENT_NAMES: usize = 50_000;
 /// The newest segments are kept in memory, and the first. The others are read back from the log when their turn comes.
 const SEGMENTS_IN_MEMORY: usize = 4;
+/// A name is not logged again while it is among this many that wait.
+pub(crate) const MERGED_NAMES: usize = (SEGMENTS_IN_MEMORY - 1) * SEGMENT_NAMES;
 
 /// A segment of the log.
 #[derive(Debug)]
@@ -297,6 +300,15 @@ mod tests {
         assert_eq!((queue.names(), queue.is_empty()), (0, true));
         assert_eq!(DirtySet::decode(&both.encode().unwrap()).unwrap(), both);
         assert!(DirtySet::decode(&both.encode().unwrap()[..5]).is_err());
+    }
+
+    #[test]
+    fn earlier_versions_and_this_one_read_each_others_entries() {
+        type Earlier = (bool, std::collections::BTreeMap<Vec<u8>, DirtyParts>);
+        let ours = dirty(true, &[("a", &[1, 2]), ("b", &[]), ("c", &[3])]);
+        let earlier: Earlier = (true, ours.keys.clone().into_iter().collect());
+        assert_eq!(postcard::from_bytes::<Earlier>(&ours.encode().unwrap()).unwrap(), earlier);
+        assert_eq!(DirtySet::decode(&postcard::to_allocvec(&earlier).unwrap()).unwrap(), ours);
     }
 
     #[test]

@@ -241,6 +241,7 @@ impl Store {
         worker_state: &WorkerState,
     ) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
+        self.write_ahead()?;
         let commits = self.lock_commits();
         // Drained first: writing buffered records appends entries of their own, which must not come between.
         self.drain_buffer(&commits)?;

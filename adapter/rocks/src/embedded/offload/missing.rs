@@ -130,7 +130,8 @@ impl Store {
         // No content has version 0, so the next flush deletes whatever is there first.
         let unknown =
             Placement { version: 0, kind: Kind::String, head: 0, len: 0, upto: None, pending_op: None };
-        let dirty = DirtySet { cleared: false, keys: [(key.to_vec(), DirtyParts::new())].into() };
+        let dirty =
+            DirtySet { cleared: false, keys: [(key.to_vec(), DirtyParts::new())].into_iter().collect() };
         let commits = self.lock_commits();
         self.drain_buffer(&commits)?;
         self.write_tracked(WriteBatch::default(), dirty)?;

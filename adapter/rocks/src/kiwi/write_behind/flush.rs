@@ -11,6 +11,7 @@ use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::error::FlushError;
+use super::pacing::FlushDelay;
 use super::plan::{Plan, Planner, resolve_pending_op};
 use super::rewrite_budget::RewriteBudget;
 use super::worker::Worker;
@@ -37,6 +38,8 @@ pub(super) struct Flushed {
     pub(super) held_names: Option<usize>,
     /// See [`Plan::renewals`].
     pub(super) renewals: Vec<Vec<u8>>,
+    /// None if a refill or a large key is unfinished.
+    pub(super) delay: Option<FlushDelay>,
 }
 
 /// State that is kept between flushes until the worker reconnects.
@@ -65,7 +68,7 @@ impl Worker {
         batch: &mut FlushBatch<'_>,
         session: &mut Session,
     ) -> Result<Flushed, FlushError> {
-        let state = &mut store.worker_state()?;
+        let (began, state) = (Instant::now(), &mut store.worker_state()?);
         let open_below = self.gate.open_below();
         let cleared = batch.dirty.cleared;
         if cleared || state.awaits_refill() {
@@ -89,6 +92,7 @@ impl Worker {
             return Err(FlushError::Gated);
         }
         let held_names = is_held.then(|| plan.remaining.count());
+        let name_bytes = plan.name_bytes().filter(|_| state.refill.is_none());
         if !is_held {
             record_in_flight(store, state)?;
             if !plan.pending_ops.is_empty() {
@@ -114,7 +118,8 @@ impl Worker {
         }
         state.extra.has_all_values &= plan.flushed.is_empty();
         self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
-        Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals })
+        let delay = name_bytes.map(|bytes| FlushDelay::after(began, Instant::now(), bytes));
+        Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals, delay })
     }
 
     /// Empties Kiwi and marks it as this node's.
@@ -142,7 +147,10 @@ impl Worker {
         let is_gated = |key: &[u8]| open_below.is_some_and(|open_below| place_point(key) >= open_below);
         let fetch = |needs| self.fetch_for_plan(needs);
         let mut planner = Planner::new(batch, self.inline, budget, &fetch);
-        for (key, parts) in &batch.dirty.keys {
+        // In the order of the index, so that look-ups and evictions visit each block once.
+        let mut dirty = Vec::from_iter(&batch.dirty.keys);
+        dirty.sort_by_cached_key(|&(key, _)| (place_point(key), key));
+        for (key, parts) in dirty {
             if planner.is_full() || is_gated(key) {
                 planner.defer(key, parts.clone());
             } else {

@@ -14,6 +14,7 @@ mod detach;
 mod error;
 mod fencing;
 mod flush;
+mod pacing;
 mod plan;
 mod repair;
 mod restore;

@@ -78,6 +78,15 @@ impl Plan {
     pub(crate) fn cost(&self) -> u64 {
         self.bytes as u64 + self.rewritten
     }
+
+    /// The average size of the planned changes, or `None` if a key is unfinished although the batch had room.
+    pub(crate) fn name_bytes(&self) -> Option<usize> {
+        (self.remaining.is_empty() || self.is_full()).then(|| self.bytes / self.names.max(1))
+    }
+
+    const fn is_full(&self) -> bool {
+        self.bytes >= BATCH_BYTES || self.names >= SEGMENT_NAMES
+    }
 }
 
 /// Builds the plan of a flush batch.
@@ -110,8 +119,8 @@ impl<'c, 's> Planner<'c, 's> {
     }
 
     /// Whether the batch is large enough.
-    pub(crate) fn is_full(&self) -> bool {
-        self.plan.bytes >= BATCH_BYTES || self.plan.names >= SEGMENT_NAMES
+    pub(crate) const fn is_full(&self) -> bool {
+        self.plan.is_full()
     }
 
     /// Defers a change to the next batch.

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 
 use super::error::FlushError;
 use super::flush::{Flushed, Session};
+use super::pacing::FlushDelay;
 use super::restore::RestorePass;
 use super::rewrite_budget::RewriteBudget;
 use super::{Control, InlineLimits};
@@ -155,7 +156,7 @@ impl Worker {
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
         let mut verified_at = Instant::now();
-        let mut gated_at = None;
+        let (mut gated_at, mut delay) = (None, None);
         loop {
             let store = self.index.store();
             if self.is_stopping() {
@@ -183,6 +184,10 @@ impl Worker {
                 continue;
             }
             self.control.pause(None);
+            delay = delay.filter(|delay| !session.budget.is_unlimited && self.wait_for_writes(&store, delay));
+            if delay.is_some() {
+                continue;
+            }
             if gated_at.is_some() && gated_at == self.gate.open_below() {
                 // New commits do not open the gate.
                 std::thread::sleep(GATE_CHECK);
@@ -191,8 +196,9 @@ impl Worker {
                 match self.flush(&store, &mut session) {
                     Err(FlushError::Gated) => {}
                     flushed => {
-                        gated_at = None;
-                        self.follow_up(&store, &flushed?, longest_wait)?;
+                        let flushed = flushed?;
+                        self.follow_up(&store, &flushed, longest_wait)?;
+                        (gated_at, delay) = (None, flushed.delay);
                     }
                 }
             } else if self.is_detach_waiting() {
@@ -201,6 +207,17 @@ impl Worker {
                 self.idle(&store, longest_wait)?;
             }
         }
+    }
+
+    /// Waits for one quiet period of a delay. Returns whether the delay continues.
+    fn wait_for_writes(&self, store: &Store, delay: &FlushDelay) -> bool {
+        let written = || self.control.written_bytes.load(Ordering::Relaxed);
+        let before = written();
+        if before == 0 || !delay.holds(Instant::now(), store.dirty_names()) {
+            return false;
+        }
+        std::thread::sleep(delay.quiet_period);
+        written() > before
     }
 
     /// Prepares the renewals that a flush has asked for, and waits if only throttled changes are left.
