@@ -6,7 +6,7 @@ use tests::cluster::Cluster;
 use tests::kiwi::Kiwi;
 
 use super::Plan;
-use super::rates::{ROWS, Row, STRINGS, Sample, sample};
+use super::rates::{NEW_KEYS, ROWS, Row, STRINGS, Sample, sample};
 use super::table::{Bound, Measured, Table, figure};
 use super::wire::Connection;
 use crate::report::median;
@@ -19,6 +19,8 @@ const PEAK: (usize, usize) = (200, 16);
 const MAX_SUSTAINED_SAMPLES: usize = 60;
 /// The commands per row of a single client.
 const SINGLE_COMMANDS: u32 = 2000;
+/// A distance between keys that is too large for reading ahead, and prime, so that no key repeats.
+const SCATTERED_STRIDE: u64 = 7919;
 
 pub(super) fn measure(plan: &Plan, table: &mut Table) {
     if !plan.includes("kiwi") {
@@ -76,10 +78,20 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
         "Kiwi: one client just after a restart of the sidecars",
         &["ms per reply", "CPU µs, all processes"],
     );
-    for (name, arguments, target) in [("GET", "", 2400.0), ("APPEND", " x", 7750.0)] {
-        restart(&mut cluster);
-        table.row(name, Bound::AtMost(target), one_by_one(&cluster, name, arguments));
+    for (order, stride) in [("consecutive", 1), ("scattered", SCATTERED_STRIDE)] {
+        for (name, arguments, target) in [("GET", "", 2400.0), ("APPEND", " x", 7750.0)] {
+            restart(&mut cluster);
+            let measured = one_by_one(&cluster, name, arguments, stride);
+            table.row(&format!("{name}, {order} keys"), Bound::AtMost(target), measured);
+        }
     }
+
+    table.start("Kiwi: writes that cannot be merged", &["measured", "reference", "ratio"]);
+    table.row(
+        "sidecar's CPU µs per SET of a new key, over an embedded node",
+        Bound::AtMost(1.5),
+        ratio(cpu_until_flushed(plan, &cluster), run(plan, &embedded, &NEW_KEYS, 0).map(|sample| sample.cpu)),
+    );
 }
 
 fn sidecars(cluster: &Cluster) -> System {
@@ -119,12 +131,23 @@ fn sustain(plan: &Plan, cluster: &Cluster, row: &Row) -> Result<Vec<Sample>, Str
     Err(format!("the backlog is still growing at {peak} changes"))
 }
 
+/// A sidecar's CPU time per new key, including the flushes after the last reply.
+fn cpu_until_flushed(plan: &Plan, cluster: &Cluster) -> Result<f64, String> {
+    cluster.settle();
+    let system = sidecars(cluster);
+    let before = system.usage().cpu;
+    let sample = run(plan, &system, &NEW_KEYS, 0)?;
+    let while_writing = system.usage().cpu - before;
+    cluster.settle();
+    Ok(sample.cpu * (system.usage().cpu - before) / while_writing)
+}
+
 /// Sends a command for keys that it has not used yet. The CPU time includes that of warming the cache.
-fn one_by_one(cluster: &Cluster, command: &str, arguments: &str) -> Result<Measured, String> {
+fn one_by_one(cluster: &Cluster, command: &str, arguments: &str, stride: u64) -> Result<Measured, String> {
     let mut system = sidecars(cluster);
     system.pids.extend((0..3).map(|node| cluster.kiwi(node).pid()));
     let (mut connection, began, before) = (Connection::open(system.port()), Instant::now(), system.usage());
-    for key in 0..SINGLE_COMMANDS {
+    for key in (0..SINGLE_COMMANDS).map(|number| u64::from(number) * stride % STRINGS.keys) {
         connection.run(&format!("{command} key:{key:012}{arguments}"))?;
     }
     let details = vec![figure((began.elapsed() / SINGLE_COMMANDS).as_secs_f64() * 1e3)];

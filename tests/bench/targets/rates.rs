@@ -139,6 +139,14 @@ pub(super) const ROWS: &[Row] = &[
     pipelined("SET and GET in turn", 0.55, Setup::Strings, Request::Operation(Operation::SetGet, STRINGS)),
 ];
 
+/// Values of about 100 bytes under keys that never repeat.
+pub(super) const NEW_KEYS: Row = pipelined(
+    "SET of new keys",
+    0.0,
+    Setup::Empty,
+    Request::Text("SET new:{any} {any}-{any}-{any}-{any}-{any}"),
+);
+
 /// One sample of one system.
 pub(super) struct Sample {
     pub(super) per_second: f64,
