@@ -2,6 +2,8 @@
 
 use adapter_api::error::Stop;
 
+use super::{Group, lookup};
+
 /// The key has the wrong type for the command.
 pub const WRONG_TYPE: Stop = Stop::text("WRONGTYPE Operation against a key holding the wrong kind of value");
 /// Unknown or conflicting options.
@@ -64,6 +66,9 @@ pub fn bad_words(command: &str, sub: &[u8]) -> Stop {
 
 /// The number of arguments is wrong. `name` is `get` or `object|encoding`.
 pub fn wrong_arity(name: &str) -> Stop {
+    // Redis registers the commands of vector sets in upper case.
+    let is_upper = lookup(name.as_bytes()).is_some_and(|spec| spec.group == Group::VectorSet);
+    let name = if is_upper { &name.to_ascii_uppercase() } else { name };
     Stop::say(format!("ERR wrong number of arguments for '{name}' command"))
 }
 
