@@ -160,6 +160,9 @@ fn in_series(
         return Ok(Vec::new());
     };
     let names: Vec<_> = predict(key).iter().map(|key| name_of(database, key).to_vec()).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
     store.first_remote_values(&names, FIRST_WINDOW, bytes)
 }
 
@@ -185,14 +188,13 @@ pub(super) fn named_in(store: &Store, batches: &[Batch]) -> Result<Vec<RemoteVal
 mod tests {
     use std::collections::HashSet;
 
-    use adapter_api::KeyspaceMut;
     use adapter_api::batch::{Batch, CommandBuffer};
 
     use super::*;
-    use crate::embedded::db::schema::Record;
     use crate::embedded::offload::remote::ValueId;
-    use crate::embedded::offload::value_ref::{Value, ValuePointer};
-    use crate::embedded::tests::{around, commit, new_store, put_remote_list};
+    use crate::embedded::offload::value_ref::ValuePointer;
+    use crate::embedded::tests::{around, new_store, put_remote_list};
+    use crate::kiwi::fetcher::mock::put_remote_strings;
 
     #[test]
     fn the_first_window_is_limited_by_count_and_bytes() {
@@ -211,27 +213,38 @@ mod tests {
         assert_eq!(around(MAX_BYTES).map(|len| ahead(2, len)), [1, 1, 0]);
     }
 
+    /// Stores numbered strings of `len` bytes, and returns the most values that `ahead` reads after the first misses.
+    fn largest_window(
+        store: &Store,
+        keys: u64,
+        len: u64,
+        mut ahead: impl FnMut(&[RemoteValue]) -> Vec<RemoteValue>,
+    ) -> u64 {
+        let (pointer, key) = (ValuePointer { len, hash: 0 }, |number: u64| format!("k{number}"));
+        put_remote_strings(store, (0..keys).map(key), pointer);
+        let miss = |number| [(ValueId { key: key(number).into(), part: Part::String }, pointer)];
+        (0..6).map(|number| ahead(&miss(number)).len() as u64).max().unwrap()
+    }
+
+    #[test]
+    fn a_series_within_a_command_is_limited_by_count() {
+        let largest = |following: u64| {
+            let ((_dir, store), mut ahead) = (new_store(), ReadAhead::default());
+            // The window is at its limit from the fifth miss on.
+            largest_window(&store, 5 + following, 1, |needs| ahead.around(&store, needs).unwrap())
+        };
+        assert_eq!(around(SERIES_WINDOW).map(largest), [SERIES_WINDOW - 1, SERIES_WINDOW, SERIES_WINDOW]);
+    }
+
     #[test]
     fn reading_ahead_across_commands_is_limited_by_count_bytes_and_cache_size() {
         let (_dir, store) = new_store();
         let largest = |len: u64, cache_bytes| {
-            let (pointer, series) = (ValuePointer { len, hash: 0 }, ClientSeries::default());
-            let key = |number: u64| format!("k{number}");
-            commit(&store, |txn| {
-                (0..2 * CLIENT_SERIES_WINDOW).try_for_each(|number| {
-                    let key = key(number).into_bytes();
-                    txn.remove(&key)?;
-                    txn.save(&key, None, Some(Record::inline(len)), Value::Remote(pointer))
-                })
-            });
-            store.lock_and_drain().unwrap();
-            let miss = |number| [(ValueId { key: key(number).into(), part: Part::String }, pointer)];
-            (0..6)
-                .map(|number| series.after(&store, &miss(number), cache_bytes).unwrap().len())
-                .max()
-                .unwrap()
+            let series = ClientSeries::default();
+            let ahead = |needs: &[RemoteValue]| series.after(&store, needs, cache_bytes).unwrap();
+            largest_window(&store, 2 * CLIENT_SERIES_WINDOW, len, ahead)
         };
-        assert_eq!(largest(1, u64::MAX) as u64, CLIENT_SERIES_WINDOW);
+        assert_eq!(largest(1, u64::MAX), CLIENT_SERIES_WINDOW);
         assert_eq!(around(CLIENT_SERIES_BYTES).map(|len| largest(len, u64::MAX)), [2, 1, 1]);
         assert_eq!(around(CACHE_PARTS).map(|cache_bytes| largest(1, cache_bytes)), [0, 1, 1]);
     }
@@ -240,10 +253,7 @@ mod tests {
     fn arguments_count_as_keys_up_to_the_length_limit() {
         let (_dir, store) = new_store();
         for key in around(MAX_KEY).map(|len| vec![1; len]) {
-            commit(&store, |txn| {
-                txn.save(&key, None, Some(Record::inline(1)), Value::Remote(ValuePointer::of(b"v")))
-            });
-            store.lock_and_drain().unwrap();
+            put_remote_strings(&store, [&key], ValuePointer::of(b"v"));
             let mut commands = CommandBuffer::default();
             commands.push(&[b"GET", &key]);
             let batches = [Batch::new(0, 0, [&commands])];

@@ -13,9 +13,20 @@ use crate::kiwi::write_behind::{InlineLimits, Worker};
 
 /// Replaces the key `k` with an evicted string.
 pub(in crate::kiwi) fn put_remote(store: &Store, value: &[u8]) {
+    put_remote_strings(store, ["k"], ValuePointer::of(value));
+}
+
+/// Replaces each key with an evicted string.
+pub(in crate::kiwi) fn put_remote_strings(
+    store: &Store,
+    keys: impl IntoIterator<Item: AsRef<[u8]>>,
+    pointer: ValuePointer,
+) {
     commit(store, |txn| {
-        txn.remove(b"k")?;
-        txn.save(b"k", None, Some(Record::inline(value.len() as u64)), Value::Remote(ValuePointer::of(value)))
+        keys.into_iter().try_for_each(|key| {
+            txn.remove(key.as_ref())?;
+            txn.save(key.as_ref(), None, Some(Record::inline(pointer.len)), Value::Remote(pointer))
+        })
     });
     store.lock_and_drain().unwrap();
 }

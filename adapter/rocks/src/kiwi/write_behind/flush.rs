@@ -92,7 +92,8 @@ impl Worker {
             return Err(FlushError::Gated);
         }
         let held_names = is_held.then(|| plan.remaining.count());
-        let name_bytes = plan.name_bytes().filter(|_| state.refill.is_none());
+        let (name_bytes, is_delayed) =
+            (plan.name_bytes(), state.refill.is_none() && !plan.has_unfinished_key());
         if !is_held {
             record_in_flight(store, state)?;
             if !plan.pending_ops.is_empty() {
@@ -118,7 +119,7 @@ impl Worker {
         }
         state.extra.has_all_values &= plan.flushed.is_empty();
         self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
-        let delay = name_bytes.map(|bytes| FlushDelay::after(began, Instant::now(), bytes));
+        let delay = is_delayed.then(|| FlushDelay::after(began, Instant::now(), name_bytes));
         Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals, delay })
     }
 

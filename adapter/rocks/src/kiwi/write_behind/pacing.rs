@@ -56,6 +56,18 @@ mod tests {
     }
 
     #[test]
+    fn the_quiet_period_is_a_quarter_of_the_flush_within_its_bounds() {
+        let began = Instant::now();
+        let quiet = |micros| {
+            FlushDelay::after(began, began + Duration::from_micros(4 * micros), 1).quiet_period.as_micros()
+                as u64
+        };
+        let [min, max] = [MIN_QUIET, MAX_QUIET].map(|bound| bound.as_micros() as u64);
+        assert_eq!(around(min).map(quiet), [min, min, min + 1]);
+        assert_eq!(around(max).map(quiet), [max - 1, max, max]);
+    }
+
+    #[test]
     fn a_backlog_ends_the_delay_by_its_names_or_its_bytes() {
         let began = Instant::now();
         for (name_bytes, limit) in [(0, MERGED_NAMES), (100, MERGED_NAMES), (MAX_BACKLOG_BYTES / 32, 32)] {

@@ -79,9 +79,14 @@ impl Plan {
         self.bytes as u64 + self.rewritten
     }
 
-    /// The average size of the planned changes, or `None` if a key is unfinished although the batch had room.
-    pub(crate) fn name_bytes(&self) -> Option<usize> {
-        (self.remaining.is_empty() || self.is_full()).then(|| self.bytes / self.names.max(1))
+    /// The average size of the planned changes.
+    pub(crate) fn name_bytes(&self) -> usize {
+        self.bytes / self.names.max(1)
+    }
+
+    /// Whether a key is unfinished although the batch had room.
+    pub(crate) fn has_unfinished_key(&self) -> bool {
+        !self.remaining.is_empty() && !self.is_full()
     }
 
     const fn is_full(&self) -> bool {
