@@ -38,20 +38,30 @@ fn padded<const N: usize>(bytes: &[u8]) -> Option<(u8, [u8; N])> {
 }
 
 impl Ord for RowKey {
+    /// The first 16 bytes usually decide. Only that test is inlined into the searches of maps.
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let (Self::Short(left_len, left), Self::Short(right_len, right)) = (self, other) else {
-            return compare(self.bytes(), other.bytes());
-        };
-        let part = |at: usize| {
-            let word = |key: &[u8; SHORT_KEY]| key[at..].first_chunk().map(|word| u128::from_be_bytes(*word));
-            word(left).cmp(&word(right))
-        };
-        part(0)
-            .then_with(|| part(16))
-            .then_with(|| part(SHORT_KEY - 16))
-            .then_with(|| left_len.cmp(right_len))
+        if let (Self::Short(_, left), Self::Short(_, right)) = (self, other)
+            && word(left, 0) != word(right, 0)
+        {
+            return word(left, 0).cmp(&word(right, 0));
+        }
+        compare_whole(self, other)
     }
+}
+
+#[inline]
+fn word(key: &[u8; SHORT_KEY], at: usize) -> u128 {
+    key[at..].first_chunk().map_or(0, |word| u128::from_be_bytes(*word))
+}
+
+#[inline(never)]
+fn compare_whole(left: &RowKey, right: &RowKey) -> Ordering {
+    let (RowKey::Short(left_len, left), RowKey::Short(right_len, right)) = (left, right) else {
+        return compare(left.bytes(), right.bytes());
+    };
+    let words = |key| [0, 16, SHORT_KEY - 16].map(|at| word(key, at));
+    (words(left), left_len).cmp(&(words(right), right_len))
 }
 
 impl PartialOrd for RowKey {
@@ -74,7 +84,8 @@ pub(crate) fn compare(mut left: &[u8], mut right: &[u8]) -> Ordering {
         let (Some((one, left_rest)), Some((other, right_rest))) =
             (left.split_first_chunk(), right.split_first_chunk())
         else {
-            break;
+            // Fewer than eight bytes, as in most separators of a tree.
+            return left.iter().cmp(right);
         };
         match u64::from_be_bytes(*one).cmp(&u64::from_be_bytes(*other)) {
             Ordering::Equal => (left, right) = (left_rest, right_rest),
@@ -145,6 +156,7 @@ mod tests {
             let (left_key, right_key) = (RowKey::of(&left), RowKey::of(&right));
             prop_assert_eq!(left_key.bytes(), &left[..]);
             prop_assert_eq!(left_key.cmp(&right_key), left.cmp(&right));
+            prop_assert_eq!(compare(&left, &right), left.cmp(&right));
             prop_assert_eq!(left_key == right_key, left == right);
         }
     }
