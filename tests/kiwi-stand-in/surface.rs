@@ -8,6 +8,7 @@ use adapter::error::Outcome;
 const COMMANDS: &[&str] = &[
     "append", "bitcount", "bitop", "bitpos", "decr", "decrby", "get", "getbit", "getrange", "getset", "incr", "incrby",
     "incrbyfloat", "mget", "mset", "msetnx", "psetex", "set", "setbit", "setex", "setnx", "setrange", "strlen",
+    "substr",
 
     "del", "exists", "expire", "expireat", "flushall", "flushdb", "keys", "persist", "pexpire", "pexpireat", "pttl",
     "randomkey", "scan", "ttl", "type",

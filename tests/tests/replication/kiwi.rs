@@ -5,6 +5,7 @@ mod costs;
 mod detach;
 mod drill;
 mod repair;
+mod replies;
 mod safety;
 mod vector_sets;
 
@@ -99,12 +100,9 @@ fn walk_over_small_collections(engine: Engine) {
         writes.cmd("RPUSH").arg(format!("list:{number}")).arg(number).ignore();
     }
     let () = writes.query(&mut client).unwrap();
-    cluster.settle();
-    let before = cluster.kiwi(0).cost("batches");
-    let (_, _): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut client).unwrap();
-    if let Some((after, before)) = cluster.kiwi(0).cost("batches").zip(before) {
-        assert!((1..PAIRS / 5).contains(&(after - before)), "{}", after - before);
-    }
+    costs::assert_costs_at_most(&cluster, "batches", 2 * PAIRS / 20, || {
+        let (_, _): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut client).unwrap();
+    });
 }
 
 #[test]

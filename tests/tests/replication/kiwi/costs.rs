@@ -18,7 +18,7 @@ fn on_each(test: impl Fn(&Cluster, &mut Connection)) {
 }
 
 /// Checks how much a counter grows until everything that `work` does is flushed.
-fn assert_costs_at_most(cluster: &Cluster, counter: &str, most: u64, work: impl FnOnce()) {
+pub(super) fn assert_costs_at_most(cluster: &Cluster, counter: &str, most: u64, work: impl FnOnce()) {
     cluster.settle();
     let before = cluster.kiwi(0).cost(counter);
     work();
@@ -261,5 +261,29 @@ fn only_a_node_whose_client_waits_pads_its_fetches() {
         ask::<()>(&mut client, "SET k a").unwrap();
         assert_costs_at_most(&cluster, "exists", 0, || ask(&mut client, "APPEND k b").unwrap());
         assert_eq!(ask(&mut cluster.kiwi(0).connect(), "GET k"), Ok("ab".to_owned()));
+    });
+}
+
+#[test]
+fn a_routine_snapshot_waits_until_clients_have_written_as_much_as_it_copies() {
+    const DATA_BYTES: usize = 8 << 20;
+    on_each(|cluster, client| {
+        let noise = tests::seed::noise(DATA_BYTES);
+        let values: Vec<_> = noise.chunks(64 << 10).enumerate().collect();
+        values.iter().for_each(|pair| cmd("SET").arg(pair).exec(client).unwrap());
+        let snapshot = || cluster.status(0).unwrap().snapshot;
+        let index: u64 = ask(client, "RAFT.SNAPSHOT CREATE").unwrap();
+        wait_for("the first snapshot", || snapshot() >= index);
+        ask::<()>(client, "CONFIG SET raft.snapshot_log_bytes 1MiB").unwrap();
+
+        let (first, mut written) = (snapshot(), 0);
+        wait_for("a routine snapshot", || {
+            for pair in &values[..4] {
+                cmd("SET").arg(pair).exec(client).unwrap();
+                written += pair.1.len();
+            }
+            snapshot() > first
+        });
+        assert!(written >= DATA_BYTES * 9 / 10, "{written}");
     });
 }
