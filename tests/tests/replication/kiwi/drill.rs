@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
-use std::thread::{scope, sleep};
+use std::thread::{scope, sleep, spawn};
 use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
@@ -98,6 +98,21 @@ fn wait_until_flushed(cluster: &Cluster, node: usize) {
     }
 }
 
+/// The bytes that the first node has read from its Kiwi, as an operator sees them in its status.
+fn adopted_bytes(cluster: &Cluster) -> u64 {
+    let detail = cluster.backend(0, "detail");
+    let number = detail.split_once(" bytes so far").and_then(|(before, _)| before.rsplit(' ').next());
+    number.map_or(0, |number| number.parse().unwrap())
+}
+
+/// Restarts a node's Kiwi, so that its write buffers and its write-ahead log are empty at every size.
+fn restart_kiwi(cluster: &mut Cluster, node: usize) {
+    cluster.kiwi_mut(node).kill();
+    wait_for("the sidecar to notice", || cluster.backend(node, "state") == "down");
+    cluster.kiwi_mut(node).launch();
+    wait_until_flushed(cluster, node);
+}
+
 fn megabytes(directory: &Path) -> u64 {
     tests::disk_use::size_of_all(directory) / 1_000_000
 }
@@ -120,10 +135,18 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
         let estimates: BTreeMap<String, Value> =
             timed("dry run", || ask(&mut operator, "RAFT.CLUSTER INIT ADOPT DRYRUN").unwrap());
         println!("{estimates:?}");
-        timed("adoption", || ask::<String>(&mut operator, "RAFT.CLUSTER INIT ADOPT").unwrap());
-
-        let killed = cluster.leader();
+        // If the adopting node were the one to die, it would start over.
+        let killed = cluster.leader_other_than(0);
+        let adopting = spawn(move || {
+            timed("adoption", || ask::<String>(&mut operator, "RAFT.CLUSTER INIT ADOPT").unwrap())
+        });
+        while !adopting.is_finished() && adopted_bytes(&cluster) < size * 1_000_000 / 4 {
+            sleep(Duration::from_millis(20));
+        }
         cluster.kill(killed);
+        println!("the leader was killed at: {}", cluster.backend(0, "detail"));
+        adopting.join().unwrap();
+
         let leader = cluster.leader();
         for_all_parts(parts, || cluster.connect(leader), check);
         assert_eq!(ask(&mut cluster.connect(leader), "DBSIZE"), Ok(parts * 104));
@@ -141,11 +164,8 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             }
         });
         for node in 0..3 {
-            // As for the lone Kiwi, a restart removes its write-ahead log.
             println!("MB of a running Kiwi: {}", megabytes(&cluster.kiwi(node).data_dir()));
-            cluster.kiwi_mut(node).kill();
-            cluster.kiwi_mut(node).launch();
-            wait_until_flushed(&cluster, node);
+            restart_kiwi(&mut cluster, node);
         }
         for node in &cluster.nodes {
             let sizes = ["kiwi/data", "data/index", "data/snapshots", "data/log"]
@@ -159,6 +179,7 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             wait_for("the loss to be noticed", || cluster.log(1).contains("the storage has lost data"));
             wait_until_flushed(&cluster, 1);
         });
+        restart_kiwi(&mut cluster, 1);
         let address = format!("127.0.0.1:{}", cluster.nodes[1].port);
         let output = timed("detach", || {
             Command::new(binary()).args(["ctl", "detach", "--addr", &address]).output().unwrap()
