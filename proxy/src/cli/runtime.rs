@@ -1,6 +1,7 @@
 //! The tokio runtime of a command that opens a storage.
 
 use std::sync::Once;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{io, panic, thread};
 
@@ -10,6 +11,8 @@ use super::failure::Failure;
 
 /// How long background tasks may take to finish. A snapshot in progress is abandoned: the next start removes its file.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often an idle worker is woken. It is well below the election timeout.
+const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `work` with a new runtime, and shuts that down.
 pub(super) fn with<T>(
@@ -18,10 +21,26 @@ pub(super) fn with<T>(
 ) -> Result<T, Failure> {
     static HOOK: Once = Once::new();
     let runtime = builder.enable_all().build().map_err(Failure::because("cannot start the runtime"))?;
+    let waking = keep_waking(&runtime).map_err(Failure::because("cannot start a thread"))?;
     let result = work(&runtime);
+    drop(waking);
     HOOK.call_once(park_late_threads);
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     result
+}
+
+/// Wakes an idle worker regularly, until the result is dropped.
+///
+/// Only one idle worker polls sockets and timers. If it then runs a task that blocks, such as a short read on a stalled
+/// disk, the others sleep on, and the node would fall silent.
+fn keep_waking(runtime: &Runtime) -> io::Result<mpsc::Sender<()>> {
+    let (handle, (waking, stopped)) = (runtime.handle().clone(), mpsc::channel());
+    thread::Builder::new().name("waker".to_owned()).spawn(move || {
+        while stopped.recv_timeout(WAKE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            handle.spawn(async {});
+        }
+    })?;
+    Ok(waking)
 }
 
 /// A shutdown cannot cancel a task inside `block_in_place`, or a thread that calls `block_on`. tokio panics at their next
@@ -40,10 +59,26 @@ fn park_late_threads() {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
     use std::{env, process};
 
     use super::*;
+
+    #[test]
+    fn timers_fire_while_a_task_blocks_one_of_two_workers() {
+        let (fire, fired) = mpsc::channel();
+        let result = with(Builder::new_multi_thread().worker_threads(2), |runtime| {
+            runtime.spawn(async move {
+                tokio::time::sleep(Duration::from_millis(150)).await;
+                fire.send(())
+            });
+            let blocking = runtime.spawn(async move {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                fired.recv_timeout(Duration::from_secs(30))
+            });
+            Ok(runtime.block_on(blocking))
+        });
+        assert!(matches!(result, Ok(Ok(Ok(())))));
+    }
 
     #[test]
     fn a_task_that_blocks_across_the_shutdown_is_stopped_and_other_panics_are_not() {
@@ -69,7 +104,7 @@ mod tests {
         assert!(result.is_ok());
         resume.send(()).unwrap();
         // Unwinding would drop the sender.
-        let is_stopped = steps.recv_timeout(Duration::from_secs(1)) == Err(mpsc::RecvTimeoutError::Timeout);
+        let is_stopped = steps.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout);
         let others_unwind = thread::spawn(|| panic!("a bug")).join().is_err();
         process::exit(if is_stopped && others_unwind { PASSED } else { 1 });
     }
