@@ -15,6 +15,8 @@ pub(super) enum Symptom {
     State(MemberState),
     BrokenLink,
     Alarm(&'static str),
+    /// This alarm, or silence: short reads run on the node's worker threads, so a stalled disk can block all of them.
+    Stall(&'static str),
 }
 
 impl Symptom {
@@ -26,8 +28,8 @@ impl Symptom {
             Kind::OneWay | Kind::CutLink | Kind::OneFollower | Kind::LinkMatrix => Self::BrokenLink,
             Kind::FullDisk => Self::Alarm("disk-full"),
             Kind::SlowDisk => Self::Alarm("slow-disk"),
-            Kind::StalledDisk => Self::Alarm("stalled-disk"),
-            Kind::StalledApply => Self::Alarm("stalled-storage"),
+            Kind::StalledDisk => Self::Stall("stalled-disk"),
+            Kind::StalledApply => Self::Stall("stalled-storage"),
             Kind::NoSnapshotSpace => Self::Alarm("snapshot-failed"),
             Kind::KillStorage | Kind::HungStorage => Self::Alarm("storage-down"),
             _ => return None,
@@ -39,6 +41,9 @@ impl Symptom {
         match self {
             Self::State(state) => member.state == state,
             Self::Alarm(name) => member.alarms.iter().any(|alarm| alarm.name == name),
+            Self::Stall(name) => {
+                member.state == MemberState::Unreachable || Self::Alarm(name).is_in(view, node)
+            }
             Self::BrokenLink => view.links.iter().any(|link| {
                 [link.from, link.to].contains(&node)
                     && matches!(link.state, LinkState::Down | LinkState::OneWay)

@@ -59,8 +59,13 @@ impl Fault for Impaired {
 
     fn look(&mut self, deployment: &mut Deployment) -> Result<()> {
         deployment.until(&format!("the alarm {}", self.alarm), |deployment| {
-            let alarms = deployment.status(self.slots[0]).map(|status| status.alarms).unwrap_or_default();
-            alarms
+            let Some(status) = deployment.status(self.slots[0]) else {
+                // See `Symptom::Stall`.
+                self.seen = "nothing, because it hangs".to_owned();
+                return matches!(self.fault, DiskFault::Stalled);
+            };
+            status
+                .alarms
                 .iter()
                 .find(|alarm| alarm.name == self.alarm)
                 .map(|alarm| self.seen = alarm.to_string())
