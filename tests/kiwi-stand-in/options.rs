@@ -48,7 +48,7 @@ struct Arguments {
     #[arg(long, default_value_t = 0.0)]
     timeouts: f64,
     /// Replies are cut at so many bytes: on a loopback interface at megabytes, over a link with an MTU of 1500 at 78192
-    #[arg(long, default_value_t = 3_866_614)]
+    #[arg(long, default_value_t = loopback_reply_bytes())]
     cut_replies_at: usize,
     /// Seconds for which the storage refuses everything after SIGUSR2
     #[arg(long, default_value_t = 1.0)]
@@ -128,4 +128,10 @@ fn read_file(path: &Path) -> Result<Arguments, String> {
         }
     }
     Ok(found)
+}
+
+/// What one write to a loopback socket takes: the usual size of its send buffer, unless the system's default is larger.
+fn loopback_reply_bytes() -> usize {
+    let send_buffer = tokio::net::TcpSocket::new_v4().and_then(|socket| socket.send_buffer_size());
+    send_buffer.unwrap_or(0).max(3_866_614) as usize
 }

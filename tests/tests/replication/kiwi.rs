@@ -7,6 +7,7 @@ mod drill;
 mod repair;
 mod replies;
 mod safety;
+mod send_buffer;
 mod vector_sets;
 
 use std::io::{Read, Write};

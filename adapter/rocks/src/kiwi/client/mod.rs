@@ -1,6 +1,7 @@
 //! The Kiwi client: a connection pool, requests, replies, and the size limits they keep to.
 
 mod error;
+mod framing;
 mod limits;
 mod liveness;
 mod pool;

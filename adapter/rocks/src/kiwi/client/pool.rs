@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use adapter_api::blocking;
 use bytes::{Bytes, BytesMut};
 use redis_protocol::resp2::decode::decode_bytes_mut;
 use redis_protocol::resp2::types::BytesFrame;
@@ -17,7 +18,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::error::RequestError;
-use super::limits::{LARGE_REPLY_LOCAL, SAFE_REPLY, SAFE_REPLY_LOCAL};
+use super::framing::Framing;
+use super::limits::{LARGE_REPLY_LOCAL, SAFE_REPLY, SAFE_REPLY_LOCAL, large_local_reply};
 use super::liveness::Liveness;
 use super::request::Request;
 
@@ -25,7 +27,7 @@ use super::request::Request;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often Kiwi is pinged during a slow request.
 const PING_INTERVAL: Duration = Duration::from_millis(500);
-/// Larger than any reply we ask for: a peer that sends more is not Kiwi.
+/// A peer is not Kiwi if it sends more than this, and more than twice its send buffer.
 const MAX_REPLY: usize = 64 << 20;
 /// A connection frees its buffer after a longer reply. The pool would otherwise keep one for each connection.
 const MAX_IDLE_BUFFER: usize = 16 << 10;
@@ -72,7 +74,7 @@ impl Client {
 
     /// Like `safe_reply`, for requests that make Kiwi read a whole key.
     pub(crate) fn large_reply(&self) -> usize {
-        if self.is_loopback() { LARGE_REPLY_LOCAL } else { SAFE_REPLY }
+        if self.is_loopback() { large_local_reply() } else { SAFE_REPLY }
     }
 
     fn is_loopback(&self) -> bool {
@@ -209,28 +211,33 @@ fn name(request: &Bytes) -> String {
     String::from_utf8_lossy(name).trim_end().to_owned()
 }
 
+fn invalid(reason: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}
+
 impl Connection {
     async fn exchange(&mut self, request: &Bytes) -> io::Result<BytesFrame> {
         self.stream.write_all(request).await?;
-        loop {
-            let decoded = decode_bytes_mut(&mut self.input)
-                .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-            if let Some((frame, len, _)) = decoded {
-                if self.input.is_empty() {
-                    if len > MAX_IDLE_BUFFER {
-                        self.input = BytesMut::new();
-                    }
-                    return Ok(frame);
-                }
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "it sent more replies than requests"));
-            }
-            if self.input.len() > MAX_REPLY {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "its reply is too long"));
+        let mut framing = Framing::new();
+        while !framing.is_complete(&self.input) {
+            if self.input.len() > MAX_REPLY && self.input.len() > 4 * large_local_reply() {
+                return Err(invalid("its reply is too long"));
             }
             if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
+        let len = self.input.len();
+        let mut decode = || decode_bytes_mut(&mut self.input);
+        let decoded = if len > LARGE_REPLY_LOCAL { blocking(decode) } else { decode() };
+        let (frame, ..) = decoded.map_err(invalid)?.ok_or_else(|| invalid("its reply is malformed"))?;
+        if !self.input.is_empty() {
+            return Err(invalid("it sent more replies than requests"));
+        }
+        if len > MAX_IDLE_BUFFER {
+            self.input = BytesMut::new();
+        }
+        Ok(frame)
     }
 }
 

@@ -13,15 +13,12 @@ use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
+use super::scan::{ReadError, SHRINK, Scanner, changed, import_error, send, unreadable};
 use crate::kiwi::client::{Request, scanned, strings};
 
-/// The initial and maximum numbers of elements per page.
+/// The number of elements in the first page, and the most in a page of a hash or a list.
 const FIRST: u64 = 64;
 const MAX_PAGE_ELEMENTS: u64 = 10_000;
-const MAX_SET_PAGE_ELEMENTS: u64 = 200_000;
-/// How much smaller pages get after a truncated one.
-const SHRINK: u64 = 8;
 
 struct Page {
     /// Fields and values, members, members and scores, or elements.
@@ -53,11 +50,7 @@ impl Scanner {
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
-        let mut most = if matches!(kind, Kind::Set | Kind::SortedSet) {
-            MAX_SET_PAGE_ELEMENTS
-        } else {
-            MAX_PAGE_ELEMENTS
-        };
+        let mut most = if matches!(kind, Kind::Set | Kind::SortedSet) { u64::MAX } else { MAX_PAGE_ELEMENTS };
         loop {
             match self.pages(kind, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),
@@ -78,21 +71,30 @@ impl Scanner {
         send(pieces, Op::New(key.clone())).await.map_err(ReadError::Other)?;
         let (mut count, mut at, mut found) = (FIRST.min(*most), 0, 0);
         let mut from_score = ScoreCursor { score: f64::NEG_INFINITY, skip: 0 };
+        let (safe, mut element_bytes) = (self.page_bytes(false), 0);
         loop {
+            let expected = count.min(len - found);
+            let is_costly =
+                expected * element_bytes > safe as u64 || kind == Kind::Set && len > MAX_PAGE_ELEMENTS;
+            let _turn = if is_costly { Some(self.costly_page.lock().await) } else { None };
             let page = self.page(kind, key, at, &from_score, count).await;
-            let Page { parts, next } = page.inspect_err(|_| *most = count)?;
-            let bytes: usize = parts.iter().map(|part| part.len() + 8).sum();
-            let (elements, piece) = piece(kind, key, parts).map_err(ReadError::Other)?;
-            self.note(bytes);
-            found += elements;
-            if let Op::Scores(_, members) = &piece {
-                from_score.advance(members);
-            }
-            if let Some(each) = (bytes as u64).checked_div(elements) {
+            let Page { parts, next } = page.inspect_err(|_| *most = expected)?;
+            let mut elements = 0;
+            for parts in split(kind, &parts, safe) {
+                let (count, piece) = piece(kind, key, parts.to_vec()).map_err(ReadError::Other)?;
+                elements += count;
+                if let Op::Scores(_, members) = &piece {
+                    from_score.advance(members);
+                }
+                self.note(size(parts));
                 send(pieces, piece).await.map_err(ReadError::Other)?;
+            }
+            found += elements;
+            if let Some(average) = (size(&parts) as u64).checked_div(elements) {
+                element_bytes = average;
                 let rereads = kind == Kind::Set || from_score.skip >= elements;
                 let growth = if rereads { SHRINK * SHRINK } else { SHRINK };
-                count = (self.page_bytes(rereads) as u64 / each.max(1)).clamp(1, count * growth).min(*most);
+                count = (self.page_bytes(rereads) as u64 / average).clamp(1, count * growth).min(*most);
             }
             match next.filter(|_| !is_indexed(kind) || found < len) {
                 // Kiwi restarts a scan when it does not know the cursor.
@@ -164,7 +166,26 @@ const fn is_indexed(kind: Kind) -> bool {
     matches!(kind, Kind::List | Kind::SortedSet)
 }
 
-/// The number of elements in a page, and the page as an import operation.
+/// About the bytes that these parts take in a reply.
+fn size(parts: &[Bytes]) -> usize {
+    parts.iter().map(|part| part.len() + 8).sum()
+}
+
+/// Splits a page into runs of whole elements, each of which ends once it has `bytes`.
+fn split(kind: Kind, parts: &[Bytes], bytes: usize) -> impl Iterator<Item = &[Bytes]> {
+    let width = if matches!(kind, Kind::Hash | Kind::SortedSet) { 2 } else { 1 };
+    let (mut count, mut filled) = (0_usize, 0);
+    parts.split_inclusive(move |part| {
+        (count, filled) = (count + 1, filled + size(std::slice::from_ref(part)));
+        let is_last = filled >= bytes && count.is_multiple_of(width);
+        if is_last {
+            filled = 0;
+        }
+        is_last
+    })
+}
+
+/// The number of elements in a run, and the run as an import operation.
 fn piece(kind: Kind, key: &Bytes, parts: Vec<Bytes>) -> Result<(u64, Op), ImportError> {
     let (key, count) = (key.clone(), parts.len() as u64);
     Ok(match kind {
@@ -181,4 +202,20 @@ fn piece(kind: Kind, key: &Bytes, parts: Vec<Bytes>) -> Result<(u64, Op), Import
         Kind::List => (count, Op::Elements(key, parts)),
         _ => return Err(unreadable(&key, "a field has no value".to_owned())),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn a_page_is_split_by_size_between_elements() {
+        let parts = vec![Bytes::from_static(b"part"); 8];
+        let runs = |kind, bytes| split(kind, &parts, bytes).map(<[Bytes]>::len).collect::<Vec<_>>();
+        let limits = around(size(&parts[..2]));
+        assert_eq!(limits.map(|bytes| runs(Kind::Set, bytes)), [vec![2; 4], vec![2; 4], vec![3, 3, 2]]);
+        assert_eq!(limits.map(|bytes| runs(Kind::Hash, bytes)), [vec![2; 4], vec![2; 4], vec![4; 2]]);
+        assert_eq!(split(Kind::Set, &[], 1).count(), 0);
+    }
 }

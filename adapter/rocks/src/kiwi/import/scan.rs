@@ -9,7 +9,7 @@ use adapter_api::keyspace::Kind;
 use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -20,6 +20,8 @@ use crate::kiwi::progress::Progress;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Kiwi reads a whole string to answer any range of it, so ranges of long strings are larger.
 const LONG_STRING: u64 = 16 << 20;
+/// How much smaller pages get after a truncated one.
+pub(super) const SHRINK: u64 = 8;
 
 /// A key as the scan found it.
 pub(super) struct ScannedKey {
@@ -51,12 +53,15 @@ pub(super) struct Scanner {
     client: Arc<Client>,
     progress: Arc<Progress>,
     answer_timeout: Duration,
+    /// Held for a page that takes much memory, or much of Kiwi's time. Kiwi executes one request at a time, so
+    /// concurrent ones would only time out.
+    pub(super) costly_page: Arc<Mutex<()>>,
 }
 
 impl Scanner {
     pub(super) fn new(client: Arc<Client>, progress: Arc<Progress>) -> Self {
         let answer_timeout = ANSWER_TIMEOUT.min(client.timeout() * 3 / 4);
-        Self { client, progress, answer_timeout }
+        Self { client, progress, answer_timeout, costly_page: Arc::default() }
     }
 
     /// Bytes of values to ask for in one reply.
@@ -146,25 +151,32 @@ impl Scanner {
     }
 
     async fn string(&self, key: &Bytes, len: u64, pieces: &mpsc::Sender<Op>) -> Result<(), ImportError> {
-        let page = self.page_bytes(len > LONG_STRING) as u64;
+        if len == 0 {
+            return send(pieces, Op::Piece(key.clone(), 0, Bytes::new())).await;
+        }
+        let _turn = if len > LONG_STRING { Some(self.costly_page.lock().await) } else { None };
+        let (mut page, safe) = (len.min(self.page_bytes(len > LONG_STRING) as u64), self.page_bytes(false));
         let mut start = 0;
-        loop {
+        while start < len {
             let end = len.min(start + page);
-            let range = [start, end.saturating_sub(1)].map(|number| number.to_string());
-            let bytes = if len == 0 {
-                Bytes::new()
-            } else {
-                let request = Request::new(&[b"GETRANGE", key, range[0].as_bytes(), range[1].as_bytes()]);
-                let reply = self.ask(key, request).await.map_err(|error| import_error(key, error))?;
-                bulk(reply).filter(|bytes| bytes.len() as u64 == end - start).ok_or_else(|| changed(key))?
+            let range = [start, end - 1].map(|number| number.to_string());
+            let request = Request::new(&[b"GETRANGE", key, range[0].as_bytes(), range[1].as_bytes()]);
+            let reply = match self.ask(key, request).await {
+                Err(ReadError::Truncated) if page > safe as u64 => {
+                    page /= SHRINK;
+                    continue;
+                }
+                reply => reply.map_err(|error| import_error(key, error))?,
             };
-            self.note(bytes.len());
-            send(pieces, Op::Piece(key.clone(), start, bytes)).await?;
-            start = end;
-            if start >= len {
-                return Ok(());
+            let bytes =
+                bulk(reply).filter(|bytes| bytes.len() as u64 == end - start).ok_or_else(|| changed(key))?;
+            for piece in bytes.chunks(safe) {
+                self.note(piece.len());
+                send(pieces, Op::Piece(key.clone(), start, bytes.slice_ref(piece))).await?;
+                start += piece.len() as u64;
             }
         }
+        Ok(())
     }
 
     /// Adds to the progress.
