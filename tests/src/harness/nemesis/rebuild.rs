@@ -22,6 +22,11 @@ impl Rebuild {
         self.source = self.source.or_else(|| sources.find(accepts));
         self.source.is_some()
     }
+
+    fn source_runs(&self, deployment: &mut Deployment) -> bool {
+        let slot = deployment.members().into_iter().find(|slot| Some(deployment.id(*slot)) == self.source);
+        slot.is_some_and(|slot| deployment.runs(slot))
+    }
 }
 
 impl Fault for Rebuild {
@@ -32,7 +37,13 @@ impl Fault for Rebuild {
 
     fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
         deployment.until("a storage to be rebuilt", |deployment| {
-            self.request(deployment) && deployment.status(self.slot).is_some_and(|status| status.storage.ok)
+            let is_rebuilt = self.request(deployment)
+                && deployment.status(self.slot).is_some_and(|status| status.storage.ok);
+            // The node waits for the chosen source. If another fault has stopped or removed that, choose again.
+            if !is_rebuilt && !self.source_runs(deployment) {
+                self.source = None;
+            }
+            is_rebuilt
         })?;
         Ok(format!("slot {} was rebuilt from node {}", self.slot + 1, self.source.unwrap_or_default()))
     }
