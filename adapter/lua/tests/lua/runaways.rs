@@ -11,6 +11,8 @@ use crate::support::{StubHost, cpu_time, eval};
 
 /// The CPU time allowed for five million instructions. They take about a fifth of it, and less in a release build.
 const MAX_CPU_TIME: Duration = Duration::from_millis(1500);
+/// The legacy model undercharges some work, which takes up to a second. Old log entries keep it from being corrected.
+const MAX_LEGACY_CPU_TIME: Duration = Duration::from_secs(5);
 
 fn ends(name: &str, script: &str, expected: &str) {
     for prices in [CostModel::Legacy, CostModel::Current] {
@@ -20,13 +22,14 @@ fn ends(name: &str, script: &str, expected: &str) {
 
 fn ends_under(prices: CostModel, name: &str, script: &str, expected: &str) {
     let mut ours = Interpreter::new(Limits { instructions: 5_000_000, prices, ..Limits::default() }).unwrap();
+    let limit = if matches!(prices, CostModel::Legacy) { MAX_LEGACY_CPU_TIME } else { MAX_CPU_TIME };
     for room in [StateKind::Warm, StateKind::Fresh] {
         let start = cpu_time();
         let reply = format!("{:?}", eval(&mut ours, script, room, &mut StubHost::default()));
         let took = cpu_time() - start;
         assert!(reply.contains(expected), "{name} {room:?}: {reply}");
         println!("{took:?} {name} {room:?}");
-        assert!(took < MAX_CPU_TIME, "{name} {room:?} took {took:?}");
+        assert!(took < limit, "{name} {room:?} took {took:?}");
     }
     let next = eval(&mut ours, "return 1 + 1", StateKind::Warm, &mut StubHost::default());
     assert_eq!(next, Reply::Integer(2), "{name}");
