@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use adapter_api::blocking;
@@ -219,8 +219,9 @@ impl Connection {
     async fn exchange(&mut self, request: &Bytes) -> io::Result<BytesFrame> {
         self.stream.write_all(request).await?;
         let mut framing = Framing::new();
+        let longest = LazyLock::new(|| 4 * large_local_reply());
         while !framing.is_complete(&self.input) {
-            if self.input.len() > MAX_REPLY && self.input.len() > 4 * large_local_reply() {
+            if self.input.len() > MAX_REPLY && self.input.len() > *longest {
                 return Err(invalid("its reply is too long"));
             }
             if self.stream.read_buf(&mut self.input).await? == 0 {

@@ -19,6 +19,8 @@ use crate::kiwi::client::{Request, scanned, strings};
 /// The number of elements in the first page, and the most in a page of a hash or a list.
 const FIRST: u64 = 64;
 const MAX_PAGE_ELEMENTS: u64 = 10_000;
+/// The pages of larger sets keep Kiwi busy for long, whatever their own size.
+const COSTLY_SET_MEMBERS: u64 = 10_000;
 
 struct Page {
     /// Fields and values, members, members and scores, or elements.
@@ -75,20 +77,12 @@ impl Scanner {
         loop {
             let expected = count.min(len - found);
             let is_costly =
-                expected * element_bytes > safe as u64 || kind == Kind::Set && len > MAX_PAGE_ELEMENTS;
+                expected * element_bytes > safe as u64 || kind == Kind::Set && len > COSTLY_SET_MEMBERS;
             let _turn = if is_costly { Some(self.costly_page.lock().await) } else { None };
             let page = self.page(kind, key, at, &from_score, count).await;
             let Page { parts, next } = page.inspect_err(|_| *most = expected)?;
-            let mut elements = 0;
-            for parts in split(kind, &parts, safe) {
-                let (count, piece) = piece(kind, key, parts.to_vec()).map_err(ReadError::Other)?;
-                elements += count;
-                if let Op::Scores(_, members) = &piece {
-                    from_score.advance(members);
-                }
-                self.note(size(parts));
-                send(pieces, piece).await.map_err(ReadError::Other)?;
-            }
+            let sent = self.send_page(kind, key, &parts, &mut from_score, pieces).await;
+            let elements = sent.map_err(ReadError::Other)?;
             found += elements;
             if let Some(average) = (size(&parts) as u64).checked_div(elements) {
                 element_bytes = average;
@@ -104,6 +98,28 @@ impl Scanner {
                 None => return Err(ReadError::Other(changed(key))),
             }
         }
+    }
+
+    /// Sends a page in pieces, and moves `from_score` past it. Returns the number of its elements.
+    async fn send_page(
+        &self,
+        kind: Kind,
+        key: &Bytes,
+        parts: &[Bytes],
+        from_score: &mut ScoreCursor,
+        pieces: &mpsc::Sender<Op>,
+    ) -> Result<u64, ImportError> {
+        let mut elements = 0;
+        for run in split(kind, parts, self.page_bytes(false)) {
+            let (count, piece) = piece(kind, key, run.to_vec())?;
+            elements += count;
+            if let Op::Scores(_, members) = &piece {
+                from_score.advance(members);
+            }
+            self.note(size(run));
+            send(pieces, piece).await?;
+        }
+        Ok(elements)
     }
 
     async fn page(

@@ -53,6 +53,7 @@ pub(super) struct Scanner {
     client: Arc<Client>,
     progress: Arc<Progress>,
     answer_timeout: Duration,
+    large_reply: usize,
     /// Held for a page that takes much memory, or much of Kiwi's time. Kiwi executes one request at a time, so
     /// concurrent ones would only time out.
     pub(super) costly_page: Arc<Mutex<()>>,
@@ -61,12 +62,13 @@ pub(super) struct Scanner {
 impl Scanner {
     pub(super) fn new(client: Arc<Client>, progress: Arc<Progress>) -> Self {
         let answer_timeout = ANSWER_TIMEOUT.min(client.timeout() * 3 / 4);
-        Self { client, progress, answer_timeout, costly_page: Arc::default() }
+        let large_reply = client.large_reply();
+        Self { client, progress, answer_timeout, large_reply, costly_page: Arc::default() }
     }
 
     /// Bytes of values to ask for in one reply.
     pub(super) fn page_bytes(&self, reads_whole_key: bool) -> usize {
-        if reads_whole_key { self.client.large_reply() } else { self.client.safe_reply() }
+        if reads_whole_key { self.large_reply } else { self.client.safe_reply() }
     }
 
     /// Sends a request. Kiwi drops what does not fit into the socket buffer, so a truncated reply shows as a
