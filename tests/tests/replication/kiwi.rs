@@ -102,7 +102,9 @@ fn walk_over_small_collections(engine: Engine) {
     }
     let () = writes.query(&mut client).unwrap();
     costs::assert_costs_at_most(&cluster, "batches", 2 * PAIRS / 20, || {
+        let before = cluster.kiwi(0).cost("batches");
         let (_, _): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut client).unwrap();
+        assert!(before.is_none() || cluster.kiwi(0).cost("batches") > before, "the digest did not read Kiwi");
     });
 }
 

@@ -144,6 +144,8 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             sleep(Duration::from_millis(20));
         }
         cluster.kill(killed);
+        // A few megabytes can be adopted between two polls.
+        assert!(size < 100 || !adopting.is_finished(), "the adoption ended before the kill");
         println!("the leader was killed at: {}", cluster.backend(0, "detail"));
         adopting.join().unwrap();
 
