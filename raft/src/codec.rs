@@ -69,18 +69,29 @@ pub fn encode_entry(entry: &Entry, out: &mut BytesMut) {
     }
 }
 
+/// Appends the part of a batch's frame that precedes the batch. Returns the checksum that follows it.
+pub(crate) fn encode_batch_header(log_id: LogId, batch: &Batch, out: &mut BytesMut) -> u32 {
+    header(log_id, NORMAL, batch.raw(), out)
+}
+
 fn frame(log_id: LogId, kind: u8, body: &[u8], out: &mut BytesMut) {
-    let start = out.len();
     out.reserve(OVERHEAD + body.len());
+    let crc = header(log_id, kind, body, out);
+    out.put_slice(body);
+    out.put_u32_le(crc);
+}
+
+/// Appends a frame up to its body, and returns the frame's checksum.
+fn header(log_id: LogId, kind: u8, body: &[u8], out: &mut BytesMut) -> u32 {
+    let start = out.len();
+    out.reserve(OVERHEAD);
     out.put_u32_le(u32::try_from(HEADER + body.len() + CRC).unwrap_or(u32::MAX));
     out.put_u8(VERSION);
     out.put_u8(kind);
     out.put_u64_le(log_id.leader_id.term);
     out.put_u64_le(log_id.leader_id.node_id);
     out.put_u64_le(log_id.index);
-    out.put_slice(body);
-    let crc = crc32c::crc32c(&out[start..]);
-    out.put_u32_le(crc);
+    crc32c::crc32c_append(crc32c::crc32c(&out[start..]), body)
 }
 
 /// Takes one frame off the front of `input`. A batch's body is a slice of the input's memory, not a copy. After an

@@ -63,7 +63,6 @@ const SNAPSHOT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Durati
 /// The factory for per-peer RPC clients.
 pub struct RaftNetworkClients {
     peers: Peers,
-    encoded: Arc<EncodedEntries>,
     heartbeat_interval: Duration,
     elections: Arc<Elections>,
     lease: Arc<Lease>,
@@ -84,11 +83,10 @@ impl RaftNetworkClients {
         lease: Arc<Lease>,
         (watermark, commits, durable): (Arc<Watermark>, Arc<Commits>, Arc<Durable>),
     ) -> Self {
-        let (encoded, matched, failed_snapshots) = Default::default();
+        let (matched, failed_snapshots) = Default::default();
         let contact = Arc::new(QuorumCheck::new(Arc::clone(&lease)));
         Self {
             peers,
-            encoded,
             heartbeat_interval,
             elections,
             lease,
@@ -104,8 +102,8 @@ impl RaftNetworkClients {
 
     /// Pipelines the entries of `log` to followers with a round-trip time of at least `threshold`.
     pub(crate) fn with_pipelining(self, log: LogReader, threshold: Duration) -> Self {
-        let (encoded, heartbeat_interval) = (Arc::clone(&self.encoded), self.heartbeat_interval);
-        Self { pipelining: Some(Pipelining { log, encoded, threshold, heartbeat_interval }), ..self }
+        let heartbeat_interval = self.heartbeat_interval;
+        Self { pipelining: Some(Pipelining { log, threshold, heartbeat_interval }), ..self }
     }
 
     /// Notified when a snapshot transfer is interrupted, which can indicate a corrupt snapshot.
@@ -134,7 +132,6 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
         let follower = ReplicationTarget { pool, id: target, lease, commits, durable, matched, contact };
         RaftNetworkClient {
             follower,
-            encoded: Arc::clone(&self.encoded),
             heartbeat_interval: self.heartbeat_interval,
             elections: Arc::clone(&self.elections),
             watermark: Arc::clone(&self.watermark),
@@ -150,7 +147,6 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
 /// openraft's RPC client for one peer.
 pub struct RaftNetworkClient {
     follower: ReplicationTarget,
-    encoded: Arc<EncodedEntries>,
     heartbeat_interval: Duration,
     elections: Arc<Elections>,
     watermark: Arc<Watermark>,
@@ -217,7 +213,8 @@ impl RaftNetworkClient {
         timeout: Duration,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
-            let answer = self.follower.append(&rpc, Vec::new(), Instant::now() + timeout).await;
+            let answer =
+                self.follower.append(&rpc, EncodedEntries::default(), Instant::now() + timeout).await;
             return self
                 .follower
                 .when_durable(AppendRange::by(&rpc).last(), answer)
@@ -245,8 +242,7 @@ impl RaftNetworkClient {
             Some(in_flight) if in_flight.serves(&rpc) => in_flight,
             _ => {
                 let (vote, prev) = (rpc.vote, rpc.prev_log_id);
-                let (follower, encoded) = (self.follower.clone(), Arc::clone(&self.encoded));
-                let send = send_entries(follower, encoded, self.heartbeat_interval, rpc);
+                let send = send_entries(self.follower.clone(), self.heartbeat_interval, rpc);
                 InFlight { vote, prev, last, sending: Sending::new(send) }
             }
         }

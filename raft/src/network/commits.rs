@@ -23,6 +23,7 @@ use std::time::Duration;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep};
 
+use super::encoded::EncodedEntries;
 use super::follower::ReplicationTarget;
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
@@ -73,7 +74,9 @@ impl Follower {
 impl Held {
     async fn send(self) {
         // A failure is harmless: the next heartbeat repeats the commit index, and openraft sees its response.
-        if let Err(error) = self.target.append(&self.append, Vec::new(), Instant::now() + TIMEOUT).await {
+        if let Err(error) =
+            self.target.append(&self.append, EncodedEntries::default(), Instant::now() + TIMEOUT).await
+        {
             tracing::debug!(%error, "cannot notify a follower of a commit");
         }
     }

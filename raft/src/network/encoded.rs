@@ -1,52 +1,74 @@
-//! Encodes an entry once for all followers.
+//! Encodes entries for a follower without copying large batches.
 
-use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use bytes::{BufMut, Bytes, BytesMut};
+use openraft::EntryPayload;
 
-use bytes::{Bytes, BytesMut};
+use crate::codec::{encode_batch_header, encode_entry};
+use crate::types::Entry;
 
-use crate::codec::encode_entry;
-use crate::types::{Entry, LogId};
+/// A smaller batch is copied, which costs less than a separate slice in the write.
+const MIN_SHARED_BYTES: usize = 4 << 10;
 
-/// A cache of recently encoded entries.
+/// The frames of consecutive entries.
 #[derive(Default)]
-pub(super) struct EncodedEntries(Mutex<Recent>);
-
-#[derive(Default)]
-struct Recent {
-    entries: VecDeque<(LogId, Bytes)>,
-    bytes: usize,
+pub(super) struct EncodedEntries {
+    /// The number of entries.
+    pub(super) count: usize,
+    /// The frames, split at any points.
+    pub(super) slices: Vec<Bytes>,
 }
 
 impl EncodedEntries {
-    pub(super) const MAX_ENTRIES: usize = 64;
-    pub(super) const MAX_BYTES: usize = 16 << 20;
-
-    pub(super) fn get(&self, entry: &Entry) -> Bytes {
-        if let Some(bytes) = self.find(entry.log_id) {
-            return bytes;
+    pub(super) fn of(entries: &[Entry]) -> Self {
+        let (mut slices, mut copied) = (Vec::new(), BytesMut::new());
+        for entry in entries {
+            match &entry.payload {
+                EntryPayload::Normal(batch) if batch.raw().len() >= MIN_SHARED_BYTES => {
+                    let crc = encode_batch_header(entry.log_id, batch, &mut copied);
+                    slices.extend([copied.split().freeze(), batch.raw().clone()]);
+                    copied.put_u32_le(crc);
+                }
+                _ => encode_entry(entry, &mut copied),
+            }
         }
-        let mut buffer = BytesMut::new();
-        encode_entry(entry, &mut buffer);
-        let bytes = buffer.freeze();
-        if bytes.len() <= Self::MAX_BYTES {
-            self.keep(entry.log_id, bytes.clone());
-        }
-        bytes
+        slices.push(copied.freeze());
+        Self { count: entries.len(), slices }
     }
 
-    pub(super) fn find(&self, log_id: LogId) -> Option<Bytes> {
-        let recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.entries.iter().rev().find(|(id, _)| *id == log_id).map(|(_, bytes)| bytes.clone())
+    pub(super) fn bytes(&self) -> usize {
+        self.slices.iter().map(Bytes::len).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter::{Batch, CommandBuffer};
+    use openraft::CommittedLeaderId;
+
+    use super::*;
+    use crate::types::LogId;
+
+    fn batch(padding: usize) -> Batch {
+        let mut commands = CommandBuffer::default();
+        commands.push(&[&vec![7; padding]]);
+        Batch::new(1, 2, [&commands])
     }
 
-    fn keep(&self, log_id: LogId, bytes: Bytes) {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.bytes += bytes.len();
-        recent.entries.push_back((log_id, bytes));
-        while recent.bytes > Self::MAX_BYTES || recent.entries.len() > Self::MAX_ENTRIES {
-            let Some((_, oldest)) = recent.entries.pop_front() else { break };
-            recent.bytes -= oldest.len();
+    #[test]
+    fn a_batch_is_shared_from_the_threshold_and_the_frames_stay_the_same() {
+        for size in MIN_SHARED_BYTES - 1..=MIN_SHARED_BYTES + 1 {
+            let sized = batch(size - batch(0).raw().len());
+            let address = sized.raw().as_ptr();
+            let payloads = [sized.clone(), sized, batch(1)].map(EntryPayload::Normal);
+            let entry =
+                |(index, payload)| Entry { log_id: LogId::new(CommittedLeaderId::new(7, 2), index), payload };
+            let entries: Vec<Entry> = (1..).zip(payloads).map(entry).collect();
+            let mut frames = BytesMut::new();
+            entries.iter().for_each(|entry| encode_entry(entry, &mut frames));
+            let encoded = EncodedEntries::of(&entries);
+            assert_eq!((encoded.count, encoded.slices.concat()), (3, frames.to_vec()));
+            let shared = encoded.slices.iter().filter(|slice| slice.as_ptr() == address).count();
+            assert_eq!(shared, if size < MIN_SHARED_BYTES { 0 } else { 2 });
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::error::Unreachable;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -58,7 +57,7 @@ impl ReplicationTarget {
     pub(super) async fn append(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
-        entries: Vec<Bytes>,
+        entries: EncodedEntries,
         deadline: Instant,
     ) -> AppendResult {
         self.commits.leaves(self.id, rpc);
@@ -91,7 +90,7 @@ impl ReplicationTarget {
         let ask = |prev_log_id| async move {
             let (vote, leader_commit) = (rpc.vote, rpc.leader_commit);
             let empty = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit };
-            self.append(&empty, Vec::new(), Instant::now() + APPEND_TIMEOUT).await
+            self.append(&empty, EncodedEntries::default(), Instant::now() + APPEND_TIMEOUT).await
         };
         match ask(last).await? {
             AppendEntriesResponse::Conflict => {}
@@ -119,16 +118,16 @@ impl ReplicationTarget {
     async fn send_append(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
-        entries: Vec<Bytes>,
+        entries: EncodedEntries,
         deadline: Instant,
     ) -> AppendResult {
         self.contact.check(&self.pool, self.id, rpc.vote).await?;
         let (sent, vote) = (Lease::now(), rpc.vote);
         let matched = self.matched.of(self.id, vote);
-        let bytes = entries.iter().map(Bytes::len).sum();
+        let bytes = entries.bytes();
         let encode = |version| {
-            let header = wire::append_header(version, rpc, matched, entries.len());
-            Outgoing::new(std::iter::once(header).chain(entries))
+            let header = wire::append_header(version, rpc, matched, entries.count);
+            Outgoing::new(std::iter::once(header).chain(entries.slices))
         };
         let answer = self.pool.call_as(path::APPEND, (bytes, encode), deadline).await?;
         let (answer, promise) = wire::decode_appended(&answer).map_err(|error| self.pool.lost(error))?;
@@ -156,7 +155,6 @@ impl ReplicationTarget {
 
 pub(super) async fn send_entries(
     follower: ReplicationTarget,
-    encoded: Arc<EncodedEntries>,
     heartbeat_interval: Duration,
     mut rpc: AppendEntriesRequest<TypeConfig>,
 ) -> AppendResult {
@@ -164,14 +162,14 @@ pub(super) async fn send_entries(
     if let Some(answer) = follower.probe(&rpc).await? {
         return follower.when_durable(last, Ok(answer)).await;
     }
-    let chunks: Vec<Bytes> = rpc.entries.drain(..).map(|entry| encoded.get(&entry)).collect();
-    let bytes = chunks.iter().map(Bytes::len).sum::<usize>();
+    let entries = EncodedEntries::of(&std::mem::take(&mut rpc.entries));
+    let bytes = entries.bytes();
     let allowance = APPEND_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
-    let payload = follower.append(&rpc, chunks, Instant::now() + allowance);
+    let payload = follower.append(&rpc, entries, Instant::now() + allowance);
     let answer = if bytes <= LARGE_PAYLOAD_BYTES {
         payload.await
     } else {
-        // The entries have been drained from `rpc`, so it now serves as a heartbeat.
+        // The entries have been taken from `rpc`, so it now serves as a heartbeat.
         tokio::select! {
             answer = payload => answer,
             never = keep_alive(&follower, heartbeat_interval, &rpc) => match never {},
@@ -190,7 +188,7 @@ async fn keep_alive(
     loop {
         ticks.tick().await;
         // The response is ignored: only the payload's response counts.
-        if let Err(error) = follower.append(rpc, Vec::new(), Instant::now() + every).await {
+        if let Err(error) = follower.append(rpc, EncodedEntries::default(), Instant::now() + every).await {
             tracing::debug!(%error, "a heartbeat failed during a large transfer");
         }
     }

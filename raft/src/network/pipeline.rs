@@ -13,10 +13,8 @@
 //! - openraft is told of an entry only after the follower has acknowledged it and the local log has synced it.
 //! - A lease promise counts from when its request was really sent. Neither leases nor reads use openraft's own times.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use openraft::EntryPayload;
@@ -45,7 +43,6 @@ const MAX_BYTES: usize = 256 << 10;
 #[derive(Clone)]
 pub(super) struct Pipelining {
     pub(super) log: LogReader,
-    pub(super) encoded: Arc<EncodedEntries>,
     /// `raft.pipeline_threshold`.
     pub(super) threshold: Duration,
     pub(super) heartbeat_interval: Duration,
@@ -162,8 +159,8 @@ impl Sender {
                 None => continue,
             };
             let header = header(self.vote, std::mem::replace(&mut sent, last), *commit.borrow_and_update());
-            let entries: Vec<Bytes> = entries.iter().map(|entry| self.shared.encoded.get(entry)).collect();
-            let bytes: usize = entries.iter().map(Bytes::len).sum();
+            let entries = EncodedEntries::of(&entries);
+            let bytes = entries.bytes();
             in_flight_bytes += bytes;
             let append = self.append(header, entries, last, timeout);
             in_flight.push(append.map(move |is_acknowledged| is_acknowledged.then_some(bytes)));
@@ -188,7 +185,7 @@ impl Sender {
     async fn append(
         &self,
         header: AppendEntriesRequest<TypeConfig>,
-        entries: Vec<Bytes>,
+        entries: EncodedEntries,
         last: LogId,
         timeout: Duration,
     ) -> bool {

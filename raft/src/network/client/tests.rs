@@ -59,7 +59,7 @@ async fn replicate(term: u64, entry: Entry) -> (tokio::task::JoinHandle<AppendRe
     let client = clients.new_client(1, &Peer { raft, ..Peer::default() }).await;
     let vote = Vote::new_committed(term, 2);
     let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries: vec![entry], leader_commit: None };
-    (tokio::spawn(send_entries(client.follower, client.encoded, heartbeat, rpc)), requests)
+    (tokio::spawn(send_entries(client.follower, heartbeat, rpc)), requests)
 }
 
 #[tokio::test]
@@ -91,19 +91,5 @@ async fn heartbeats_accompany_only_a_payload_above_the_limit() {
         assert_eq!(tokio::time::timeout(wait, requests.recv()).await.is_ok(), is_large, "{size} bytes");
         respond.send(wire::encode_appended(&AppendEntriesResponse::Success, Duration::ZERO)).unwrap();
         assert!(sent.await.unwrap().unwrap().is_success());
-    }
-}
-
-#[test]
-fn encoded_entries_are_cached_up_to_both_limits() {
-    let (cache, first) = (EncodedEntries::default(), sized(1, 100).log_id);
-    for count in 1..=EncodedEntries::MAX_ENTRIES + 1 {
-        cache.get(&sized(count as u64, 100));
-        assert_eq!(cache.find(first).is_some(), count <= EncodedEntries::MAX_ENTRIES);
-    }
-    for size in EncodedEntries::MAX_BYTES - 1..=EncodedEntries::MAX_BYTES + 1 {
-        let entry = sized(size as u64, size - OVERHEAD);
-        assert_eq!(cache.get(&entry).len(), size);
-        assert_eq!(cache.find(entry.log_id).is_some(), size <= EncodedEntries::MAX_BYTES);
     }
 }
