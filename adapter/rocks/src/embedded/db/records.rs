@@ -4,9 +4,11 @@ use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
 use adapter_api::batch::Batch;
 use adapter_api::error::{Outcome, StorageError};
+use adapter_api::keyspace::MAX_DATABASES;
 
+use crate::embedded::db::names::split_name;
 use crate::embedded::db::record_cache::RecordCache;
-use crate::embedded::db::schema::{Family, meta_key};
+use crate::embedded::db::schema::{Family, meta_key, split_point};
 use crate::embedded::db::store::Store;
 
 /// Batches with fewer commands are not worth prefetching.
@@ -14,8 +16,15 @@ const MIN_PREFETCH_COMMANDS: u32 = 16;
 /// From this many commands on, a batch's records do not fit into the CPU caches.
 const MAX_PREFETCH_COMMANDS: u32 = 4096;
 
+/// Whether a record belongs to one of the databases that clients cannot select.
+fn is_internal(place: &[u8]) -> bool {
+    let id = |(_, name)| split_name(name).0;
+    split_point(place).map(id).is_some_and(|id| u8::try_from(id).is_ok_and(|id| id >= MAX_DATABASES))
+}
+
 impl Store {
-    /// Looks up a record, in memory first.
+    /// Looks up a record, in memory first. A miss is cached only for an internal key: commands such as `EVALSHA` read
+    /// the same missing ones each time, whereas clients' misses would displace their data.
     pub(super) fn get_record<T>(&self, place: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
         let changes = {
             let records = self.records();
@@ -25,14 +34,15 @@ impl Store {
             records.changes()
         };
         let found = self.db.get_pinned_cf_opt(self.cf(Family::Meta)?, place, &self.reads);
-        let Some(record) = found.map_err(self.faults.record("read"))? else { return Ok(None) };
+        let record = found.map_err(self.faults.record("read"))?;
         if changes.is_some()
+            && (record.is_some() || is_internal(place))
             && let Ok(mut records) = self.records.try_write()
             && records.changes() == changes
         {
-            records.keep(place, Some(&record));
+            records.keep(place, record.as_deref());
         }
-        Ok(Some(decode(&record)))
+        Ok(record.as_deref().map(decode))
     }
 
     /// Locks the record cache for reading.
@@ -81,5 +91,32 @@ impl Store {
             changed.for_each(|(place, record)| records.keep(place, record));
         }
         written
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+
+    use super::*;
+    use crate::embedded::db::names::name_of;
+    use crate::embedded::tests::{around, commit, new_store};
+
+    #[test]
+    fn only_the_misses_of_internal_keys_are_cached_and_a_write_replaces_them() {
+        let (_dir, store) = new_store();
+        for database in around(MAX_DATABASES) {
+            let place = meta_key(&name_of(database.into(), b"k"));
+            let exists = || store.get_record(&place, |_| ()).unwrap().is_some();
+            assert!(!exists());
+            assert_eq!(store.records().get(&place).is_some(), database >= MAX_DATABASES);
+            commit(&store, |txn| {
+                txn.select(database);
+                txn.string_put(b"k", b"v", None)
+            });
+            assert!(exists());
+            store.lock_and_drain().unwrap();
+            assert!(exists());
+        }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct TypedKeyspace<S> {
     last: RefCell<LastRecord>,
     expired: RefCell<Vec<DatabaseKey>>,
     lookups: Cell<Lookups>,
-    /// Cached because every `XADD` reads it. Its key is usually missing, and no other cache stores misses.
+    /// Cached because every `XADD` reads it.
     pub(super) clock_offset: Cell<Option<i64>>,
 }
 
