@@ -60,7 +60,8 @@ fn compare_whole(left: &RowKey, right: &RowKey) -> Ordering {
     let (RowKey::Short(left_len, left), RowKey::Short(right_len, right)) = (left, right) else {
         return compare(left.bytes(), right.bytes());
     };
-    let words = |key| [0, 16, SHORT_KEY - 16].map(|at| word(key, at));
+    // The caller has found the first words equal.
+    let words = |key| [16, SHORT_KEY - 16].map(|at| word(key, at));
     (words(left), left_len).cmp(&(words(right), right_len))
 }
 

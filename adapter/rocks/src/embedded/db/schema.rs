@@ -115,6 +115,7 @@ pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(*bytes))
 }
 
+#[inline]
 pub(crate) fn join(parts: &[&[u8]]) -> KeyBuf {
     let length = parts.iter().map(|part| part.len()).sum();
     let mut short = [0; SHORT];

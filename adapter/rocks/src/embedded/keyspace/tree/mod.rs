@@ -58,19 +58,34 @@ fn entries(page: &[u8]) -> Entries<'_> {
     Entries::from(page, HEADER)
 }
 
-/// The entry of an inner page under which a key belongs, and the number of keys under the entries before it.
-fn child_for<'p>(page: &'p [u8], key: &[u8]) -> Result<(Entry<'p>, u64), Malformed> {
+/// The first eight bytes of a separator, padded with zeros. The child follows it in the page, so one load reads them
+/// whatever the separator's length.
+#[inline]
+fn leading_word(page: &[u8], entry: &Entry<'_>) -> Result<u64, Malformed> {
+    let start = entry.end - entry.value.len() - entry.key.len();
+    let word = u64::from_be_bytes(*page[start..].first_chunk().ok_or(Malformed)?);
+    Ok(word & !u64::MAX.unbounded_shr(8 * entry.key.len().min(8) as u32))
+}
+
+/// The entry of an inner page under which a key belongs. `skipped` is called for each entry before it.
+fn child_for<'p>(
+    page: &'p [u8],
+    key: &[u8],
+    mut skipped: impl FnMut(&Entry<'p>) -> Result<(), Malformed>,
+) -> Result<Entry<'p>, Malformed> {
+    let wanted = u64::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)));
     let mut rest = entries(page);
-    let (mut found, mut before) = (rest.next().ok_or(Malformed)??, 0);
+    let mut found = rest.next().ok_or(Malformed)??;
     for entry in rest {
         let entry = entry?;
-        if compare(entry.key, key).is_gt() {
+        let word = leading_word(page, &entry)?;
+        if word > wanted || word == wanted && compare(entry.key, key).is_gt() {
             break;
         }
-        before += Child::of(&found)?.count;
+        skipped(&found)?;
         found = entry;
     }
-    Ok((found, before))
+    Ok(found)
 }
 
 /// A step of a descent.
@@ -114,8 +129,7 @@ impl<R: Reader> Tree<'_, R> {
                 })?;
                 return Ok(Step::Found(rank));
             }
-            let (entry, before) = child_for(page, key)?;
-            rank += before;
+            let entry = child_for(page, key, |skipped| Child::of(skipped).map(|child| rank += child.count))?;
             Ok(Step::Down(Child::of(&entry)?.id))
         })
     }
@@ -165,9 +179,9 @@ impl<R: Reader> Tree<'_, R> {
                 return entries(page).walk(direction, is_before, |entry| visit(entry.key));
             }
             // The child that has the bound is visited first in either direction.
-            let split = match bound.map(|bound| child_for(page, bound)).transpose()? {
-                Some((entry, _)) if is_backward => entry.end,
-                Some((entry, _)) => entry.start,
+            let split = match bound.map(|bound| child_for(page, bound, |_| Ok(()))).transpose()? {
+                Some(entry) if is_backward => entry.end,
+                Some(entry) => entry.start,
                 None if is_backward => page.len(),
                 None => 0,
             };
@@ -177,5 +191,28 @@ impl<R: Reader> Tree<'_, R> {
                 |entry| self.scan_page(Child::of(&entry)?.id, depth + 1, bound.take(), direction, visit),
             )
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_set, vec};
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::embedded::db::entries::push;
+
+    proptest! {
+        #[test]
+        fn a_key_belongs_under_the_last_separator_that_does_not_exceed_it(
+            mut separators in btree_set(vec(0..2u8, 0..11), 1..200),
+            key in vec(0..2u8, 0..11),
+        ) {
+            separators.insert(Vec::new());
+            let (mut page, child) = (vec![1], Child { id: u64::MAX, count: 1 }.encode());
+            separators.iter().for_each(|separator| push(&mut page, separator, &child));
+            let expected = separators.iter().rfind(|separator| **separator <= key).unwrap();
+            prop_assert_eq!(child_for(&page, &key, |_| Ok(())).unwrap().key, &expected[..]);
+        }
     }
 }

@@ -112,7 +112,7 @@ impl TreeMut<'_, '_> {
                     change(page)?;
                     return Ok(Err(fill(page)));
                 }
-                let (entry, _) = child_for(page, key)?;
+                let entry = child_for(page, key, |_| Ok(()))?;
                 let (child, span) = (Child::of(&entry)?, entry.span());
                 let counted = Child { count: child.count.saturating_add_signed(delta), ..child }.encode();
                 page[span.end - counted.len()..span.end].copy_from_slice(&counted);
