@@ -126,6 +126,8 @@ fn main() -> ExitCode {
                 let watch = Watch::begin(systems.all());
                 let sample = measure(system, load, time, false);
                 others.add(watch.end(systems.all()));
+                // Otherwise the sidecars would still be writing to their Kiwis during the next samples.
+                systems.settle();
                 eprintln!("round {} {load:?} {}: {:.0}/s", round + 1, system.name, sample.throughput());
                 report.add(load, system, sample);
             }
