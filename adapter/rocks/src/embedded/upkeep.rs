@@ -24,9 +24,12 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// The interval in which a burst of deletes must have stopped.
 const QUIET: Duration = Duration::from_millis(50);
-/// After a compaction of bursts, the next waits this many times as long. RocksDB rewrites whole files, so steady deletes
-/// with short gaps would otherwise keep a core busy.
+/// In the long run, compactions of bursts pause for this many times their duration. RocksDB rewrites whole files, so
+/// steady deletes with short gaps would otherwise keep a core busy.
 const PAUSE_FACTOR: u32 = 9;
+/// Up to this much of those pauses is postponed. A gap in a bulk removal starts a compaction, which must not delay the
+/// one at its end.
+const MAX_POSTPONED_PAUSE: Duration = Duration::from_secs(20);
 /// The range of a burst is compacted if its files have no more bytes than this for each delete.
 const BYTES_PER_DELETE: u64 = 1024;
 
@@ -49,12 +52,14 @@ impl Upkeep {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_stopping);
         let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
-            let mut next_look = Instant::now() + QUIET;
+            let (mut next_look, mut throttle) =
+                (Instant::now() + QUIET, Throttle { rested_at: Instant::now() });
             while !stop.load(Ordering::Acquire) {
                 let began = Instant::now();
                 if began >= next_look {
                     compact_bursts(&host.store());
-                    next_look = Instant::now() + QUIET.max(began.elapsed() * PAUSE_FACTOR);
+                    let ended = Instant::now();
+                    next_look = ended + QUIET.max(throttle.pause_after(began, ended));
                 }
                 if do_one(&host) {
                     thread::sleep(PAUSE);
@@ -86,6 +91,20 @@ impl Drop for Upkeep {
             // It has logged its own errors.
             let _ = thread.join();
         }
+    }
+}
+
+/// Limits the share of time that compactions of bursts take.
+struct Throttle {
+    /// When the pauses for all compactions so far would end.
+    rested_at: Instant,
+}
+
+impl Throttle {
+    /// Counts a compaction, and returns the pause that must follow it.
+    fn pause_after(&mut self, began: Instant, ended: Instant) -> Duration {
+        self.rested_at = self.rested_at.max(began) + (ended - began) * (1 + PAUSE_FACTOR);
+        (self.rested_at - ended).saturating_sub(MAX_POSTPONED_PAUSE)
     }
 }
 
@@ -134,4 +153,35 @@ pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Resul
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
     Ok(has_more)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn only_a_bounded_pause_is_postponed_however_long_the_thread_was_idle() {
+        let pauses = |millis| {
+            let mut throttle = Throttle { rested_at: Instant::now() };
+            let began = throttle.rested_at + Duration::from_secs(3600);
+            !throttle.pause_after(began, began + Duration::from_millis(millis)).is_zero()
+        };
+        assert_eq!(
+            around((MAX_POSTPONED_PAUSE / PAUSE_FACTOR).as_millis() as u64).map(pauses),
+            [false, false, true]
+        );
+    }
+
+    #[test]
+    fn continuous_compactions_take_a_tenth_of_the_time() {
+        let (mut now, took) = (Instant::now(), Duration::from_secs(1));
+        let mut throttle = Throttle { rested_at: now };
+        let pauses = [(); 5].map(|()| {
+            let pause = throttle.pause_after(now, now + took);
+            now += took + pause;
+            pause.as_secs()
+        });
+        assert_eq!(pauses, [0, 0, 7, 9, 9]);
+    }
 }
