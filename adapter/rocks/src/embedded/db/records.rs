@@ -5,6 +5,7 @@ use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
 use adapter_api::batch::Batch;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::MAX_DATABASES;
+use adapter_commands::command::scripting;
 
 use crate::embedded::db::names::split_name;
 use crate::embedded::db::record_cache::RecordCache;
@@ -20,6 +21,13 @@ const MAX_PREFETCH_COMMANDS: u32 = 4096;
 fn is_internal(place: &[u8]) -> bool {
     let id = |(_, name)| split_name(name).0;
     split_point(place).map(id).is_some_and(|id| u8::try_from(id).is_ok_and(|id| id >= MAX_DATABASES))
+}
+
+/// The argument that is usually a command's first key. A wrong guess is harmless.
+fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    let called = scripting::called(args);
+    // A script and the number of its keys precede them.
+    called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
 }
 
 impl Store {
@@ -62,9 +70,9 @@ impl Store {
         }
         let (mut commands, mut args, mut names) = (batch.commands(), Vec::new(), Vec::new());
         while commands.next_into(&mut args)? {
-            // The first argument is usually a key. A wrong guess is harmless.
-            names.extend(args.get(1).copied());
+            names.extend(likely_key(&args));
         }
+        names.dedup();
         self.records().fetch_ahead(names.into_iter().map(meta_key));
         Ok(())
     }
