@@ -48,6 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 break;
             }
         }
+        self.fed.end_pipeline();
         self.answer_published().await?;
         self.store.await_subscriptions(&self.caller).await;
         self.run_group(&mut group).await

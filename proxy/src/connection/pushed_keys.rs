@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use adapter::Spec;
+use adapter::bytes_hash::BytesHash;
 use adapter::command::{Flags, Group as Commands, Handler};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -29,8 +30,11 @@ const ALL_KEYS: [&str; 3] = ["flushall", "flushdb", "swapdb"];
 #[derive(Default)]
 pub(super) struct PushedKeys {
     /// Each key, and the command that pushed to it.
-    keys: HashMap<KeyHash, &'static str>,
+    keys: HashMap<KeyHash, &'static str, BytesHash>,
+    /// When the last pipeline with a push was dispatched.
     last: Option<Instant>,
+    /// Whether the current pipeline has pushed.
+    has_pushed: bool,
     /// The keys with blocked clients, fetched from the leader once per pipeline.
     awaited: Option<BlockedKeys>,
 }
@@ -40,6 +44,12 @@ impl PushedKeys {
         self.awaited = None;
         if self.last.is_some_and(|last| last.elapsed() > MEMORY) {
             *self = Self::default();
+        }
+    }
+
+    pub(super) fn end_pipeline(&mut self) {
+        if std::mem::take(&mut self.has_pushed) {
+            self.last = Some(Instant::now());
         }
     }
 
@@ -68,9 +78,7 @@ impl PushedKeys {
             };
             due.extend(feeder.filter(|feeder| *feeder != spec.name).map(|_| key));
         }
-        if feeds {
-            self.last = Some(Instant::now());
-        }
+        self.has_pushed |= feeds;
         (!due.is_empty()).then_some(due)
     }
 }

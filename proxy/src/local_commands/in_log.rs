@@ -9,6 +9,7 @@ use adapter::error::Outcome;
 use adapter::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
 use adapter::{CommandBuffer, Stop, StorageError};
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::EXEC_WITHOUT_MULTI;
 use super::databases::{self, NOT_YET, has_several};
@@ -139,13 +140,15 @@ impl LogContext {
             return commands.push_in(self.database, args);
         }
         let prefix = prefix(&self.user, false, self.author);
-        let mut whole: Vec<&[u8]> = prefix.iter().map(|arg| &arg[..]).collect();
+        let mut whole: SmallVec<[&[u8]; 16]> = prefix.iter().map(|arg| &arg[..]).collect();
         match &self.script {
             Some((at, terms)) => {
                 let (before, script) = args.split_at((*at).min(args.len()));
-                whole.extend([before, &[SCRIPT.as_bytes(), terms], script].concat());
+                for part in [before, &[SCRIPT.as_bytes(), terms], script] {
+                    whole.extend_from_slice(part);
+                }
             }
-            None => whole.extend(args),
+            None => whole.extend_from_slice(args),
         }
         // Every release that understands a prefix also understands database numbers.
         let database = self.database.or((!prefix.is_empty()).then_some(0));

@@ -5,7 +5,7 @@
 //! - aggregate headers, because the crate's maps and sets are hash tables, which lose the order
 //! - doubles, which the crate formats differently from Redis
 //! - `+OK`, the reply to most writes, for speed
-//! - bulk strings, for each of which the crate computes a logarithm
+//! - integers and bulk strings, for each of which the crate computes a logarithm
 
 use std::borrow::Cow;
 
@@ -46,7 +46,7 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Output) {
         Reply::Status(Cow::Borrowed("OK")) => out.open().put_slice(b"+OK\r\n"),
         Reply::Status(text) => frame2(out, &Frame2::SimpleString(one_line(text).as_bytes())),
         Reply::Error(text) => frame2(out, &Frame2::Error(&one_line(text))),
-        Reply::Integer(value) => frame2(out, &Frame2::Integer(*value)),
+        Reply::Integer(value) => header(b':', *value, out),
         Reply::Double(value) if resp3 => {
             let open = out.open();
             open.put_u8(b',');
@@ -126,11 +126,11 @@ fn pairs(entries: &[(Reply, Reply)], nested: bool, protocol: Protocol, out: &mut
     }
 }
 
-/// Writes a type byte and a length.
-pub(crate) fn header(kind: u8, count: usize, out: &mut Output) {
+/// Writes a type byte and a number.
+pub(crate) fn header(kind: u8, number: impl itoa::Integer, out: &mut Output) {
     let open = out.open();
     open.put_u8(kind);
-    open.put_slice(itoa::Buffer::new().format(count).as_bytes());
+    open.put_slice(itoa::Buffer::new().format(number).as_bytes());
     open.put_slice(b"\r\n");
 }
 

@@ -69,6 +69,11 @@ impl CommandBuffer {
         self.args += args.len() as u64;
     }
 
+    /// Makes room for this many more bytes of encoded commands.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
     /// Validates and copies commands that a peer encoded.
     pub fn decode(bytes: &[u8], count: u32) -> Result<Self, StorageError> {
         let mut rest = bytes;

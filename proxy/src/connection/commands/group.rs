@@ -28,6 +28,9 @@ use crate::resp::lookup::Found;
 /// An entry is proposed once it reaches this size, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;
 
+/// An entry starts with room for its whole pipeline, up to this size.
+const MAX_RESERVED_BYTES: usize = 16 * 1024;
+
 /// The maximum number of reads inlined between two writes. More would delay other clients longer than an extra entry.
 const MAX_INLINE_READS: usize = 64;
 
@@ -144,6 +147,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.counts.add(found);
         if group.entry.is_empty() {
             group.first = index;
+            group.entry.reserve(group.requests.wire_bytes().min(MAX_RESERVED_BYTES));
         }
         group.push(found.spec, &in_log, args);
         if self.caller.session.skip || group.bytes() >= ENTRY_BYTES {
