@@ -7,7 +7,7 @@ use std::thread::Thread;
 use std::time::Duration;
 
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::rows::{AllEffects, pairs};
+use crate::embedded::db::rows::AllEffects;
 use crate::embedded::db::schema::{Family, KeyBuf};
 
 /// A scan that steps over no more tombstones than this, beyond the rows it returns, is not counted.
@@ -104,12 +104,15 @@ impl MaintenanceQueue {
     /// tombstones.
     pub(crate) fn note_deletes(&self, effects: &AllEffects) {
         for family in [Family::Meta, Family::Fields, Family::Members, Family::Scores, Family::Elements] {
-            let mut keys = pairs(&effects[family as usize]).filter(|(_, put)| put.is_none());
-            let Some((first, _)) = keys.next() else { continue };
-            let (count, last) = keys.fold((1, first), |(count, _), (key, _)| (count + 1, key));
+            let mut deleted =
+                effects[family as usize].unordered().filter(|(_, effect)| effect.value.is_none());
+            let Some((any, _)) = deleted.next() else { continue };
+            let (count, first, last) = deleted.fold((1, any, any), |(count, first, last), (key, _)| {
+                (count + 1, first.min(key), last.max(key))
+            });
             let deletes = &mut self.requests().deletes[family as usize];
             let was_burst = deletes.count >= BURST;
-            deletes.add(count, first, last);
+            deletes.add(count, first.bytes(), last.bytes());
             if deletes.count >= BURST && !was_burst {
                 self.wake();
             }
@@ -163,6 +166,7 @@ impl MaintenanceQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::embedded::db::effects::{Effect, Effects};
     use crate::embedded::tests::{around, effects};
 
     #[test]
@@ -191,6 +195,20 @@ mod tests {
         };
         assert_eq!(around(BURST).map(|count| ended(count, 0)), [0, 1, 1]);
         assert_eq!(around(TRICKLE).map(|count| ended(BURST, count)), [1, 0, 0]);
+    }
+
+    #[test]
+    fn a_burst_spans_its_least_and_greatest_key_in_any_order_of_deletes() {
+        let (chores, mut run) =
+            (MaintenanceQueue::default(), Family::ALL.map(|family| Effects::for_writes(family, 0)));
+        for (key, value) in
+            [(b"c", None), (b"e", None), (b"a", Some(Vec::new().into())), (b"b", None), (b"d", None)]
+        {
+            run[Family::Members as usize].apply(key, Effect { value, is_new: false, mark: 0 });
+        }
+        chores.note_deletes(&run);
+        let deletes = &chores.requests().deletes[Family::Members as usize];
+        assert_eq!((deletes.count, deletes.ends()), (4, Some((&b"b"[..], &b"e"[..]))));
     }
 
     #[test]

@@ -91,7 +91,7 @@ impl Store {
     fn update_cache(&self, effects: &AllEffects, keeps: bool) {
         for (family, effects) in Family::ALL.into_iter().zip(effects).filter(|(of, _)| RowCache::covers(*of))
         {
-            for (key, effect) in effects.iter().filter(|(_, effect)| keeps || !effect.is_new) {
+            for (key, effect) in effects.unordered().filter(|(_, effect)| keeps || !effect.is_new) {
                 self.row_cache.written(family, key.clone(), effect.value.as_deref().filter(|_| keeps));
             }
         }
@@ -118,8 +118,10 @@ impl Store {
 
     /// Notes the earliest deadline that a run adds.
     fn note_deadlines(&self, _commits: &CommitGuard<'_>, effects: &AllEffects) -> Result<(), StorageError> {
-        if let Some((first, _)) = pairs(&effects[Family::Deadlines as usize]).find(|(_, put)| put.is_some()) {
-            self.tombstones.add_deadline(split_deadline(first)?);
+        let added =
+            effects[Family::Deadlines as usize].unordered().filter(|(_, effect)| effect.value.is_some());
+        if let Some(first) = added.map(|(key, _)| key).min() {
+            self.tombstones.add_deadline(split_deadline(first.bytes())?);
         }
         Ok(())
     }
@@ -175,7 +177,7 @@ impl Store {
         self.scan_cache.add(is_cleared, &ranges, &effects);
         let record_fill = {
             let mut buffer = self.records_mut();
-            for (place, effect) in &records {
+            for (place, effect) in records.unordered() {
                 buffer.buffer(place.bytes(), effect.value.as_deref(), effect.is_new);
             }
             buffer.end_run();
@@ -257,8 +259,7 @@ impl Store {
             records.sealed().is_some()
         };
         if is_sealed {
-            let mut layers = self.lock_layers();
-            layers.sealed = Some(std::mem::take(&mut layers.active));
+            self.lock_layers().seal();
         }
         Ok(())
     }
@@ -323,7 +324,7 @@ impl Store {
     pub(crate) fn is_buffered(&self, family: Family, place: &[u8]) -> bool {
         match family {
             Family::Meta => self.records().is_buffered(place),
-            _ => self.lock_layers().get(family, &RowKey::of(place)).is_some(),
+            _ => self.lock_layers().get(family, place).is_some(),
         }
     }
 
@@ -381,7 +382,7 @@ mod tests {
         buffer(100);
         let len = bytes + 100 - store.buffered_bytes();
         buffer(len);
-        assert_eq!(store.row(&store.layers(), family, RowKey::of(&[0; 8]), <[u8]>::len).unwrap(), Some(len));
+        assert_eq!(store.row(&store.layers(), family, &[0; 8], <[u8]>::len).unwrap(), Some(len));
     }
 
     #[test]

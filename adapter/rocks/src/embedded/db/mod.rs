@@ -13,7 +13,7 @@
 //! | [`options`] | RocksDB's options |
 //! | [`record_cache`] | the write buffer and cache for records |
 //! | [`records`] | record look-ups through the cache and RocksDB |
-//! | [`row`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
+//! | [`row`], [`effects`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
 //! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
 //! | [`chores`] | compactions and conversions that commands request |
@@ -27,6 +27,7 @@ pub(crate) mod commit_lock;
 mod compaction;
 pub(crate) mod cursor;
 pub(crate) mod databases;
+pub(crate) mod effects;
 pub(crate) mod entries;
 mod faults;
 pub(crate) mod key_range;

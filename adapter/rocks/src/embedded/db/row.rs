@@ -1,5 +1,6 @@
 //! The key and the value of a row in memory. Short ones are inline, so a search or a scan follows no pointer.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -28,6 +29,21 @@ impl RowKey {
             Self::Long(bytes) => bytes,
         }
     }
+
+    /// The first 16 bytes, padded with zeros. Keys with different prefixes order as these do.
+    pub(super) fn prefix(&self) -> u128 {
+        match self {
+            Self::Short(_, bytes) => word(bytes, 0),
+            Self::Long(bytes) => word(bytes, 0),
+        }
+    }
+}
+
+impl Borrow<[u8]> for RowKey {
+    #[inline]
+    fn borrow(&self) -> &[u8] {
+        self.bytes()
+    }
 }
 
 #[inline]
@@ -51,7 +67,7 @@ impl Ord for RowKey {
 }
 
 #[inline]
-fn word(key: &[u8; SHORT_KEY], at: usize) -> u128 {
+fn word(key: &[u8], at: usize) -> u128 {
     key[at..].first_chunk().map_or(0, |word| u128::from_be_bytes(*word))
 }
 
@@ -61,7 +77,7 @@ fn compare_whole(left: &RowKey, right: &RowKey) -> Ordering {
         return compare(left.bytes(), right.bytes());
     };
     // The caller has found the first words equal.
-    let words = |key| [16, SHORT_KEY - 16].map(|at| word(key, at));
+    let words = |key: &[u8; SHORT_KEY]| [16, SHORT_KEY - 16].map(|at| word(key, at));
     (words(left), left_len).cmp(&(words(right), right_len))
 }
 

@@ -5,41 +5,15 @@
 //! the buffered records, and both are written as one batch with their log position. A row that is overwritten meanwhile
 //! is written once, and a row that is created and deleted meanwhile is never written.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::ops::Bound;
 use std::sync::Arc;
 
+use crate::embedded::db::effects::{Applied, Effect, Effects, OVERHEAD};
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::row::{RowKey, RowValue};
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::offload::dirty_log::DirtySet;
 
-/// Approximate memory overhead of an effect, bytes.
-const OVERHEAD: usize = 96;
 /// Up to this many effects of a run are always inserted one by one.
 const BULK_MERGE_THRESHOLD: usize = 4096;
-
-/// A put or a delete.
-#[derive(Clone, Debug)]
-pub(crate) struct Effect {
-    /// None for a delete.
-    pub(crate) value: Option<RowValue>,
-    /// No older layer has the row, so deleting it needs no tombstone.
-    pub(crate) is_new: bool,
-    /// The number of the transaction's savepoint under which the effect was written.
-    pub(crate) mark: u32,
-}
-
-impl Effect {
-    /// Approximate memory use under a key, bytes.
-    pub(crate) fn size(&self, key: &RowKey) -> usize {
-        OVERHEAD + key.bytes().len() + self.value.as_ref().map_or(0, RowValue::allocated)
-    }
-}
-
-/// The effects on one family.
-pub(crate) type Effects = BTreeMap<RowKey, Effect>;
 
 /// The effects on every family.
 pub(crate) type AllEffects = [Effects; Family::ALL.len()];
@@ -47,19 +21,13 @@ pub(crate) type AllEffects = [Effects; Family::ALL.len()];
 /// A range deletion: the family, the first key, and the exclusive end.
 pub(crate) type RangeDeletion = (Family, KeyBuf, KeyBuf);
 
-/// The effects as keys and values.
+/// The effects as keys and values, in key order.
 pub(crate) fn pairs(effects: &Effects) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> + Clone {
-    effects.iter().map(|(key, effect)| (key.bytes(), effect.value.as_deref()))
-}
-
-/// A range as bounds of a map.
-pub(crate) fn bounds(range: &KeyRange) -> (Bound<RowKey>, Bound<RowKey>) {
-    let upper = range.upper.as_ref().map_or(Bound::Unbounded, |upper| Bound::Excluded(RowKey::of(upper)));
-    (Bound::Included(RowKey::of(&range.lower)), upper)
+    effects.range(&KeyRange::from(KeyBuf::new())).map(|(key, effect)| (key.bytes(), effect.value.as_deref()))
 }
 
 /// The merged effects of consecutive runs.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Generation {
     pub(crate) effects: AllEffects,
     /// Applied before `effects`. Reads can ignore them, because they cover only dropped versions and positions outside
@@ -71,22 +39,33 @@ pub(crate) struct Generation {
     pub(crate) bytes: usize,
 }
 
+impl Default for Generation {
+    fn default() -> Self {
+        Self::with_room(|_| 0)
+    }
+}
+
 impl Generation {
+    fn with_room(rows: impl Fn(Family) -> usize) -> Self {
+        let effects = Family::ALL.map(|family| Effects::for_writes(family, rows(family)));
+        Self { effects, ranges: Vec::new(), dirty: DirtySet::default(), bytes: 0 }
+    }
+
     /// Adds a later run.
     pub(crate) fn add(&mut self, ranges: Vec<RangeDeletion>, effects: AllEffects, dirty: DirtySet) {
         for (family, from, to) in ranges {
-            let inside = RowKey::of(&from)..RowKey::of(&to);
-            for (key, effect) in self.effects[family as usize].extract_if(inside, |_, _| true) {
-                self.bytes -= effect.size(&key);
-            }
+            self.effects[family as usize]
+                .remove_range(&from..&to, |key, effect| self.bytes -= effect.size(key.bytes()));
             self.bytes += size_of::<RangeDeletion>();
             self.ranges.push((family, from, to));
         }
-        for (family, effects) in Family::ALL.into_iter().zip(effects) {
+        for (family, effects) in
+            Family::ALL.into_iter().zip(effects).filter(|(_, effects)| !effects.is_empty())
+        {
             if effects.len() > self.effects[family as usize].len().max(BULK_MERGE_THRESHOLD) {
                 self.add_many(family, effects);
             } else {
-                effects.into_iter().for_each(|(key, effect)| self.apply(family, key, effect));
+                effects.into_unordered().for_each(|(key, effect)| self.apply(family, key.bytes(), effect));
             }
         }
         self.bytes += OVERHEAD * self.dirty.merge(dirty);
@@ -94,30 +73,17 @@ impl Generation {
 
     /// Merges the earlier effects into the later ones, which is cheaper when the later map is larger.
     fn add_many(&mut self, family: Family, later: Effects) {
-        self.bytes += later.iter().map(|(key, effect)| effect.size(key)).sum::<usize>();
-        for (key, earlier) in std::mem::replace(&mut self.effects[family as usize], later) {
+        self.bytes += later.unordered().map(|(key, effect)| effect.size(key.bytes())).sum::<usize>();
+        for (key, earlier) in std::mem::replace(&mut self.effects[family as usize], later).into_unordered() {
             let Some(later) = self.effects[family as usize].insert(key.clone(), earlier) else { continue };
-            self.bytes -= later.size(&key);
-            self.apply(family, key, later);
+            self.bytes -= later.size(key.bytes());
+            self.apply(family, key.bytes(), later);
         }
     }
 
-    fn apply(&mut self, family: Family, key: RowKey, effect: Effect) {
-        match self.effects[family as usize].entry(key) {
-            Entry::Vacant(entry) => {
-                self.bytes += effect.size(entry.key());
-                entry.insert(effect);
-            }
-            Entry::Occupied(mut entry) => {
-                self.bytes -= entry.get().size(entry.key());
-                if effect.value.is_none() && entry.get().is_new {
-                    entry.remove();
-                } else {
-                    self.bytes += effect.size(entry.key());
-                    entry.get_mut().value = effect.value;
-                }
-            }
-        }
+    fn apply(&mut self, family: Family, key: &[u8], effect: Effect) {
+        let Applied { before, bytes } = self.effects[family as usize].apply(key, effect);
+        self.bytes = self.bytes + bytes - before.map_or(0, |before| before.size(key));
     }
 }
 
@@ -129,13 +95,20 @@ pub(crate) struct Layers {
 }
 
 impl Layers {
+    /// Seals the active generation. The next one gets room for slightly more rows, so that under a steady load no table
+    /// grows while commits block readers.
+    pub(super) fn seal(&mut self) {
+        let next = Generation::with_room(|family| self.active.effects[family as usize].len() * 9 / 8);
+        self.sealed = Some(std::mem::replace(&mut self.active, Arc::new(next)));
+    }
+
     /// The effects on a family, newest first.
     pub(crate) fn of(&self, family: Family) -> impl Iterator<Item = &Effects> {
         std::iter::once(&self.active).chain(&self.sealed).map(move |layer| &layer.effects[family as usize])
     }
 
     /// The newest effect on a row.
-    pub(crate) fn get(&self, family: Family, key: &RowKey) -> Option<&Effect> {
+    pub(crate) fn get(&self, family: Family, key: &[u8]) -> Option<&Effect> {
         self.of(family).find_map(|effects| effects.get(key))
     }
 
@@ -155,13 +128,18 @@ mod tests {
         for count in around(BULK_MERGE_THRESHOLD) {
             let (mut generation, mut earlier) =
                 (Generation::default(), effects(Family::Fields, 10, Some(100)));
-            earlier[Family::Fields as usize].values_mut().take(3).for_each(|effect| effect.is_new = true);
+            for key in 0..3_u64 {
+                earlier[Family::Fields as usize].get_mut(&key.to_be_bytes()).unwrap().is_new = true;
+            }
             generation.add(Vec::new(), earlier, DirtySet::default());
             generation.add(Vec::new(), effects(Family::Fields, count, None), DirtySet::default());
             let merged = &generation.effects[Family::Fields as usize];
             assert_eq!(merged.len(), count - 3, "new rows need no tombstones");
-            assert!(merged.values().all(|effect| effect.value.is_none()));
-            assert_eq!(generation.bytes, merged.iter().map(|(key, effect)| effect.size(key)).sum::<usize>());
+            assert!(merged.unordered().all(|(_, effect)| effect.value.is_none()));
+            assert_eq!(
+                generation.bytes,
+                merged.unordered().map(|(key, effect)| effect.size(key.bytes())).sum::<usize>()
+            );
         }
     }
 }

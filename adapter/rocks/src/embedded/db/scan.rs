@@ -1,7 +1,6 @@
 //! Look-ups and ordered scans of rows through the layers in memory and RocksDB.
 
 use std::cmp::Ordering;
-use std::collections::btree_map;
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow};
@@ -10,10 +9,11 @@ use rocksdb::{ReadOptions, Snapshot};
 use smallvec::SmallVec;
 
 use crate::embedded::db::cursor::Cursor;
+use crate::embedded::db::effects::{Effect, Effects, Rows};
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::row_cache::RowCache;
-use crate::embedded::db::rows::{Effect, Effects, Layers, bounds};
+use crate::embedded::db::rows::Layers;
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::Store;
 
@@ -47,20 +47,21 @@ impl Store {
         &self,
         layers: &Layers,
         family: Family,
-        key: RowKey,
+        key: &[u8],
         decode: impl FnOnce(&[u8]) -> T,
     ) -> Outcome<Option<T>> {
-        if let Some(effect) = layers.get(family, &key) {
+        if let Some(effect) = layers.get(family, key) {
             return Ok(effect.value.as_deref().map(decode));
         }
         if !RowCache::covers(family) {
-            return self.get(None, family, key.bytes(), decode);
+            return self.get(None, family, key, decode);
         }
-        if let Some(value) = self.row_cache.get(family, &key) {
+        let row = RowKey::of(key);
+        if let Some(value) = self.row_cache.get(family, &row) {
             return Ok(Some(decode(&value)));
         }
-        self.get(None, family, key.bytes(), |value| {
-            self.row_cache.insert(family, key.clone(), value);
+        self.get(None, family, key, |value| {
+            self.row_cache.insert(family, row, value);
             decode(value)
         })
     }
@@ -88,8 +89,7 @@ impl Store {
             }
         };
         let layers = layers.filter(|effects| !effects.is_empty());
-        let layers =
-            layers.map(|effects| LayerCursor::new(effects.range(bounds(range)), direction)).collect();
+        let layers = layers.map(|effects| LayerCursor::new(effects.range(range), direction)).collect();
         let mut merge = Merge { layers, stored, direction, visited: 0, skipped: 0 };
         let stopped_at = merge.run(visit)?;
         let flow = if stopped_at.is_some() { Flow::Break(()) } else { Flow::Continue(()) };
@@ -116,12 +116,12 @@ fn tombstones_skipped() -> u64 {
 
 /// A position in one layer.
 struct LayerCursor<'a> {
-    rest: btree_map::Range<'a, RowKey, Effect>,
+    rest: Rows<'a>,
     current: Option<(&'a RowKey, &'a Effect)>,
 }
 
 impl<'a> LayerCursor<'a> {
-    fn new(rest: btree_map::Range<'a, RowKey, Effect>, direction: Direction) -> Self {
+    fn new(rest: Rows<'a>, direction: Direction) -> Self {
         let mut cursor = Self { rest, current: None };
         cursor.advance(direction);
         cursor

@@ -14,9 +14,10 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::Flow;
 use rocksdb::Cache;
 
+use crate::embedded::db::effects::Effects;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::compare;
-use crate::embedded::db::rows::{AllEffects, Effects, RangeDeletion, bounds, pairs};
+use crate::embedded::db::rows::{AllEffects, RangeDeletion, pairs};
 use crate::embedded::db::scan::Visitor;
 use crate::embedded::db::schema::Family;
 
@@ -181,8 +182,8 @@ impl Entry {
         if ranges.iter().any(|(family, from, to)| *family == FAMILY && self.range.overlaps(from, to)) {
             return false;
         }
-        for (key, effect) in effects.range(bounds(&self.range)) {
-            self.changed_bytes += effect.size(key);
+        for (key, effect) in effects.range(&self.range) {
+            self.changed_bytes += effect.size(key.bytes());
             if self.changed_bytes > MAX_CHANGED_BYTES {
                 return false;
             }

@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use crate::embedded::db::rows::{AllEffects, RangeDeletion, bounds};
+use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_range};
 use crate::embedded::db::store::Store;
 
@@ -37,8 +37,8 @@ impl WriteSet {
         }
         written.ranges.extend_from_slice(ranges);
         for family in Family::VERSIONED {
-            let rows = effects[family as usize].keys();
-            written.versions.extend(rows.filter_map(|row| family.version_of(row.bytes())));
+            let rows = effects[family as usize].unordered();
+            written.versions.extend(rows.filter_map(|(row, _)| family.version_of(row.bytes())));
         }
         if is_cleared || written.versions.len() + written.ranges.len() > MAX_ENTRIES {
             *written = Written { is_everything: true, ..Written::default() };
@@ -49,7 +49,7 @@ impl WriteSet {
 /// Whether uncommitted effects write or delete a row of this version.
 pub(crate) fn writes_to(ranges: &[RangeDeletion], effects: &AllEffects, version: u64) -> bool {
     let rows = version_range(version);
-    let has_row = |family: Family| effects[family as usize].range(bounds(&rows)).next().is_some();
+    let has_row = |family: Family| effects[family as usize].range(&rows).next().is_some();
     Family::VERSIONED.into_iter().any(has_row) || overlaps(ranges, version)
 }
 

@@ -15,10 +15,11 @@ use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
 use rocksdb::Snapshot;
 
 use crate::embedded::db::commit_lock::CommitPin;
+use crate::embedded::db::effects::Effect;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::rows::{AllEffects, Effect, Layers, bounds};
+use crate::embedded::db::rows::{AllEffects, Layers};
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::scan_cache::CommitCount;
 use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
@@ -123,8 +124,10 @@ impl<'s> View<'s> {
         let (layers, state) = (store.layers(), store.state());
         let (mut copy, mut bytes) = (AllEffects::default(), 0);
         let mut add = |family: Family, key: &RowKey, effect: &Effect| {
-            bytes += effect.size(key);
-            copy[family as usize].entry(key.clone()).or_insert_with(|| effect.clone());
+            bytes += effect.size(key.bytes());
+            if copy[family as usize].get(key.bytes()).is_none() {
+                copy[family as usize].insert(key.clone(), effect.clone());
+            }
             bytes <= MAX_COPIED_BYTES
         };
         for key in keys {
@@ -142,7 +145,7 @@ impl<'s> View<'s> {
                 continue;
             };
             for &family in record.families() {
-                let mut rows = layers.of(family).flat_map(|rows| rows.range(bounds(&version_range(version))));
+                let mut rows = layers.of(family).flat_map(|rows| rows.range(&version_range(version)));
                 if !rows.all(|(key, effect)| add(family, key, effect)) {
                     return Ok(None);
                 }
@@ -265,15 +268,13 @@ impl Reader for StoreReader<'_> {
                 self.spend(LOOKUP)?;
                 let layers = layers.get_or_init(|| self.store.layers());
                 let counted = |value: &[u8]| self.spend(value.len() as u64 / BYTES).map(|()| decode(value));
-                return self.store.row(layers, family, RowKey::of(key), counted)?.transpose();
+                return self.store.row(layers, family, key, counted)?.transpose();
             }
-            (Isolation::Detached(detached), _) => {
-                match detached.copy[family as usize].get(&RowKey::of(key)) {
-                    Some(effect) => return Ok(effect.value.as_deref().map(decode)),
-                    None if family == Family::Meta => return Err(Stop::Pending),
-                    None => {}
-                }
-            }
+            (Isolation::Detached(detached), _) => match detached.copy[family as usize].get(key) {
+                Some(effect) => return Ok(effect.value.as_deref().map(decode)),
+                None if family == Family::Meta => return Err(Stop::Pending),
+                None => {}
+            },
             (Isolation::Snapshot(_), _) => {}
         }
         let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
@@ -385,7 +386,7 @@ mod tests {
         let (_dir, store) = new_store();
         put_list(&store, 1, 100);
         let value = store.get(None, Family::Meta, &meta_key(b"k"), |record| record.to_vec().into()).unwrap();
-        let record = Effect { value, is_new: false, mark: 0 }.size(&RowKey::of(&meta_key(b"k")));
+        let record = Effect { value, is_new: false, mark: 0 }.size(&meta_key(b"k"));
         let overhead = record + store.layers().bytes() - 100;
         for bytes in around(MAX_COPIED_BYTES) {
             put_list(&store, 1, bytes - overhead);

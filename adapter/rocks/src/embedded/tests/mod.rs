@@ -25,8 +25,9 @@ use adapter_api::keyspace::{KeyspaceMut, Kind};
 use conf::Storage;
 use tempfile::TempDir;
 
+use crate::embedded::db::effects::Effect;
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::rows::{AllEffects, Effect};
+use crate::embedded::db::rows::AllEffects;
 use crate::embedded::db::schema::{Family, Record, place_key};
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::keyspace::txn::Txn;
@@ -66,8 +67,9 @@ pub(crate) fn commit<T>(store: &Store, work: impl FnOnce(&mut Txn<'_>) -> Outcom
 pub(crate) fn effects(family: Family, count: usize, len: Option<usize>) -> AllEffects {
     let effect = Effect { value: len.map(|len| vec![0; len].into()), is_new: false, mark: 0 };
     let mut all = AllEffects::default();
-    all[family as usize] =
-        (0..count as u64).map(|key| (RowKey::of(&key.to_be_bytes()), effect.clone())).collect();
+    for key in 0..count as u64 {
+        all[family as usize].insert(RowKey::of(&key.to_be_bytes()), effect.clone());
+    }
     all
 }
 

@@ -6,7 +6,6 @@ use adapter_api::keyspace::{Direction, Keyspace, KeyspaceMut, Kind};
 use adapter_commands::command::random::SeededRng;
 
 use super::*;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::schema::{KeyBuf, version_range};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::View;
@@ -69,7 +68,7 @@ fn only_an_idle_entry_makes_room() {
 #[test]
 fn an_entry_is_dropped_beyond_the_limit_on_changes() {
     let change = |len| effects(FAMILY, 1, Some(len));
-    let overhead = change(100)[FAMILY as usize].values().next().unwrap().size(&RowKey::of(&[0; 8])) - 100;
+    let overhead = change(100)[FAMILY as usize].unordered().next().unwrap().1.size(&[0; 8]) - 100;
     for bytes in around(MAX_CHANGED_BYTES) {
         let cache = new_cache();
         three_scans(&cache, 0, MIN_BYTES);

@@ -5,8 +5,9 @@
 
 use super::Overlay;
 use crate::embedded::db::databases::Databases;
+use crate::embedded::db::effects::Effect;
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion};
+use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::StagedArguments;
 
@@ -27,7 +28,7 @@ pub(super) struct Savepoint {
     /// The undo log: each changed key with its previous pending effect, oldest first.
     log: Vec<(Family, RowKey, Option<Effect>)>,
     /// The effects discarded by the first clear of the store after the savepoint.
-    removed: Option<Removed>,
+    removed: Option<Box<Removed>>,
 }
 
 /// The pending effects that clearing the store discards.
@@ -45,17 +46,17 @@ impl Savepoint {
     }
 
     /// Logs the previous pending effect of a key that is being changed.
-    pub(super) fn note(&mut self, family: Family, key: RowKey, before: Option<Effect>) {
-        let is_new = family.version_of(key.bytes()).is_some_and(|version| version >= self.next_version);
+    pub(super) fn note(&mut self, family: Family, key: &[u8], before: Option<Effect>) {
+        let is_new = family.version_of(key).is_some_and(|version| version >= self.next_version);
         let is_logged = before.as_ref().is_some_and(|before| before.mark == self.number);
         if self.removed.is_none() && !is_new && !is_logged {
-            self.log.push((family, key, before));
+            self.log.push((family, RowKey::of(key), before));
         }
     }
 
     /// Saves the effects that clearing the store discarded.
     pub(super) fn note_clear(&mut self, removed: Removed) {
-        self.removed.get_or_insert(removed);
+        self.removed.get_or_insert_with(|| Box::new(removed));
     }
 }
 
@@ -91,7 +92,8 @@ impl Overlay<'_> {
     pub(crate) fn undo(&mut self) {
         let Some(mark) = self.mark.take() else { return };
         self.gathered.undo();
-        if let Some(Removed { pending, ranges, touched, moved }) = mark.removed {
+        if let Some(removed) = mark.removed {
+            let Removed { pending, ranges, touched, moved } = *removed;
             (self.pending, self.ranges, self.touched, self.moved) = (pending, ranges, touched, moved);
         }
         let first_new = version_start(mark.next_version);

@@ -16,7 +16,6 @@ mod removal;
 pub(crate) mod speculative;
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::LazyLock;
 
 use adapter_api::Position;
@@ -30,8 +29,9 @@ use rocksdb::Snapshot;
 use rocksdb::WriteBatch;
 use speculative::{Speculated, Speculation};
 
+use crate::embedded::db::effects::{Applied, Effect, Effects};
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion};
+use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
 use crate::embedded::db::state::STATE_KEY;
 use crate::embedded::db::state::{STAGED_KEY, State};
@@ -132,7 +132,7 @@ impl<'s> Overlay<'s> {
             revision: 0,
             order: Order::Hash,
             cluster_version: u16::MAX,
-            pending: Default::default(),
+            pending: Family::ALL.map(|family| Effects::for_writes(family, 0)),
             ranges: Vec::new(),
             holes: Vec::new(),
             cleared: false,
@@ -217,24 +217,12 @@ impl<'s> Overlay<'s> {
 
     fn set(&mut self, family: Family, key: &[u8], value: Option<Vec<u8>>, is_new: bool) {
         let is_new = is_new || self.nothing_below(family, key);
-        let mut effect = Effect { value: value.map(Into::into), is_new, mark: self.marks };
-        let row = RowKey::of(key);
-        let before = match self.pending[family as usize].entry(row.clone()) {
-            Entry::Vacant(_) if is_new && effect.value.is_none() => return,
-            Entry::Vacant(entry) => {
-                self.bytes += entry.insert(effect).size(&row);
-                None
-            }
-            Entry::Occupied(entry) if entry.get().is_new && effect.value.is_none() => Some(entry.remove()),
-            Entry::Occupied(mut entry) => {
-                effect.is_new = entry.get().is_new;
-                self.bytes += effect.size(&row);
-                Some(entry.insert(effect))
-            }
-        };
-        self.bytes = self.bytes.saturating_sub(before.as_ref().map_or(0, |before| before.size(&row)));
-        if let Some(mark) = &mut self.mark {
-            mark.note(family, row, before);
+        let effect = Effect { value: value.map(Into::into), is_new, mark: self.marks };
+        let Applied { before, bytes } = self.pending[family as usize].apply(key, effect);
+        self.bytes =
+            (self.bytes + bytes).saturating_sub(before.as_ref().map_or(0, |before| before.size(key)));
+        if let Some(mark) = self.mark.as_mut().filter(|_| before.is_some() || bytes > 0) {
+            mark.note(family, key, before);
         }
     }
 
@@ -245,10 +233,9 @@ impl<'s> Overlay<'s> {
         key: &[u8],
         change: impl FnOnce(&mut Vec<u8>) -> Outcome<T>,
     ) -> Outcome<T> {
-        let row = RowKey::of(key);
-        if let Some(effect) = self.pending[family as usize].get_mut(&row) {
+        if let Some(effect) = self.pending[family as usize].get_mut(key) {
             if let Some(mark) = self.mark.as_mut().filter(|_| effect.mark != self.marks) {
-                mark.note(family, row, Some(effect.clone()));
+                mark.note(family, key, Some(effect.clone()));
                 effect.mark = self.marks;
             }
             return effect.value.as_mut().ok_or_else(|| damaged("a page"))?.edit(change);
@@ -308,7 +295,7 @@ impl<'s> Overlay<'s> {
     /// The number of effects: puts and deletes, and range deletions.
     #[cfg(test)]
     pub(crate) fn effect_counts(&self) -> (usize, usize) {
-        (self.pending.iter().map(BTreeMap::len).sum(), self.ranges.len())
+        (self.pending.iter().map(Effects::len).sum(), self.ranges.len())
     }
 
     /// Whether the store certainly has nothing under a key, so that no look-up is needed.
@@ -344,7 +331,7 @@ impl<'s> Overlay<'s> {
             match self.spill {
                 Spill::Everything => std::mem::take(pending),
                 Spill::NewVersions if Family::VERSIONED.contains(&family) => pending.split_off(&new_from),
-                Spill::NewVersions => BTreeMap::new(),
+                Spill::NewVersions => Effects::default(),
             }
         });
         let mut batch = WriteBatch::with_capacity_bytes(self.bytes);

@@ -6,7 +6,6 @@ use adapter_api::keyspace::{Direction, Flow};
 
 use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::RangeDeletion;
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::schema::Family;
@@ -61,8 +60,7 @@ impl Reader for Overlay<'_> {
     }
 
     fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
-        let row = RowKey::of(key);
-        if let Some(effect) = self.pending[family as usize].get(&row) {
+        if let Some(effect) = self.pending[family as usize].get(key) {
             return Ok(effect.value.as_deref().map(decode));
         }
         if self.nothing_below(family, key) || self.is_in_hole(family, key) {
@@ -74,14 +72,14 @@ impl Reader for Overlay<'_> {
         if self.dry_run.is_some() {
             return self.store.get(self.dry_run, family, key, decode);
         }
-        if let Some(value) = self.readahead.get(family, &row) {
+        if let Some(value) = self.readahead.get(family, key) {
             return Ok(Some(decode(value)));
         }
         // Spilled rows are not committed, so they must not enter the row cache.
         if family == Family::Meta || family.version_of(key).is_some_and(|version| version >= self.new_from) {
             return self.store.get(None, family, key, decode);
         }
-        self.store.row(&self.layers, family, row, decode)
+        self.store.row(&self.layers, family, key, decode)
     }
 
     fn scan(

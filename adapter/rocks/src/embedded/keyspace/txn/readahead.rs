@@ -5,7 +5,7 @@ use adapter_api::keyspace::{Direction, End, Flow};
 
 use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::row::RowKey;
+use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::scan::{Scan, ScanBase};
 use crate::embedded::db::schema::{Family, Record, place_key};
 
@@ -27,9 +27,9 @@ pub(super) struct Readahead {
 }
 
 impl Readahead {
-    pub(super) fn get(&self, family: Family, key: &RowKey) -> Option<&[u8]> {
+    pub(super) fn get(&self, family: Family, key: &[u8]) -> Option<&[u8]> {
         let rows = if family == Family::Elements { &self.rows[..] } else { &[] };
-        rows.binary_search_by(|(row, _)| row.cmp(key)).ok().map(|at| &rows[at].1[..])
+        rows.binary_search_by(|(row, _)| compare(row.bytes(), key)).ok().map(|at| &rows[at].1[..])
     }
 }
 

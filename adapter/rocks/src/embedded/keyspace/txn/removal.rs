@@ -8,7 +8,6 @@ use super::mark::Removed;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::record::ELEMENT_OVERHEAD;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::schema::{CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, version_start};
 use crate::embedded::keyspace::reader::Reader;
 
@@ -102,13 +101,12 @@ impl Overlay<'_> {
     }
 
     fn delete_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf) {
-        let inside = RowKey::of(&lower)..RowKey::of(&upper);
-        for (key, effect) in self.pending[family as usize].extract_if(inside, |_, _| true) {
-            self.bytes = self.bytes.saturating_sub(effect.size(&key));
+        self.pending[family as usize].remove_range(&lower..&upper, |key, effect| {
+            self.bytes = self.bytes.saturating_sub(effect.size(key.bytes()));
             if let Some(mark) = &mut self.mark {
-                mark.note(family, key, Some(effect));
+                mark.note(family, key.bytes(), Some(effect));
             }
-        }
+        });
         if !self.nothing_below(family, &lower) {
             self.ranges.push((family, lower, upper));
         }

@@ -178,7 +178,9 @@ impl<'s> Txn<'s> {
             if adopted.len() > own.len() {
                 std::mem::swap(own, adopted);
             }
-            own.extend(std::mem::take(adopted));
+            for (key, effect) in std::mem::take(adopted).into_unordered() {
+                own.insert(key, effect);
+            }
         }
         overlay.ranges.extend(ranges);
         overlay.holes.extend(holes);
