@@ -140,7 +140,7 @@ impl EmbeddedAdapter {
                 let start = batch.raw().as_ptr().addr();
                 txn.source.speculated = results.map(|(place, result)| (start + place, result)).collect();
             }
-            store.fetch_ahead(batch)?;
+            store.fetch_ahead(batch, likely_key)?;
             let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
             let answered = command::apply_batch(&mut txn, batch, keep_looking);
             let answered = answered.inspect_err(|_| writer.abandon(&store, txn.source.state.next_version))?;
@@ -334,6 +334,13 @@ impl Drop for EmbeddedAdapter {
     fn drop(&mut self) {
         self.store.load().cancel_compaction();
     }
+}
+
+/// The argument that is usually a command's first key. A wrong guess is harmless.
+fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    let called = scripting::called(args);
+    // A script and the number of its keys precede them.
+    called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
 }
 
 /// Loads a snapshot stream into an empty store and flushes it.

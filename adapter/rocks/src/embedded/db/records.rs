@@ -5,7 +5,6 @@ use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
 use adapter_api::batch::Batch;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::MAX_DATABASES;
-use adapter_commands::command::scripting;
 
 use crate::embedded::db::names::split_name;
 use crate::embedded::db::record_cache::RecordCache;
@@ -21,13 +20,6 @@ const MAX_PREFETCH_COMMANDS: u32 = 4096;
 fn is_internal(place: &[u8]) -> bool {
     let id = |(_, name)| split_name(name).0;
     split_point(place).map(id).is_some_and(|id| u8::try_from(id).is_ok_and(|id| id >= MAX_DATABASES))
-}
-
-/// The argument that is usually a command's first key. A wrong guess is harmless.
-fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
-    let called = scripting::called(args);
-    // A script and the number of its keys precede them.
-    called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
 }
 
 impl Store {
@@ -63,8 +55,12 @@ impl Store {
         self.records.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Prefetches the records of a batch's keys into the CPU caches.
-    pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
+    /// Prefetches the records of a batch's keys into the CPU caches. `likely_key` picks one from each command.
+    pub(crate) fn fetch_ahead(
+        &self,
+        batch: &Batch,
+        likely_key: impl for<'a> Fn(&[&'a [u8]]) -> Option<&'a [u8]>,
+    ) -> Result<(), StorageError> {
         if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
             return Ok(());
         }
