@@ -20,7 +20,6 @@ use std::time::Duration;
 
 use conf::Live;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use crate::disk_space::Room;
 use crate::host::spawn_blocking;
@@ -31,8 +30,6 @@ use crate::time::aligned_tick::beat;
 use crate::types::{LogId, Raft};
 
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A snapshot that takes longer is requested again, which does not disturb one in progress.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A snapshot that pins no more than this is never renewed. It exceeds a checkpoint's own files: the manifest is
 /// copied, and the storage starts a new one long before it has this size.
@@ -74,14 +71,14 @@ pub(super) async fn bound_log(
     // The newest snapshot, and the newest one that was not a renewal.
     let mut newest = progress.borrow().snapshot;
     let mut horizon = newest;
-    let mut asked: Option<(Reason, Instant)> = None;
+    let mut asked: Option<Reason> = None;
     loop {
         beat(LOG_CHECK_INTERVAL).await;
         sizes.note(log.last_log_id().map_or(0, |last| last.index), log.appended_bytes());
         let Progress { applied, snapshot } = *progress.borrow_and_update();
         if snapshot != newest {
             newest = snapshot;
-            if !matches!(asked.take(), Some((Reason::Renewal, _))) {
+            if asked.take() != Some(Reason::Renewal) {
                 horizon = snapshot;
                 log.snapshot_made();
             }
@@ -89,7 +86,12 @@ pub(super) async fn bound_log(
         if !purge(&raft, &log, &followers, horizon, &mut sizes, &config.load().raft).await {
             return;
         }
-        if asked.is_some_and(|(_, at)| at.elapsed() < SNAPSHOT_TIMEOUT) {
+        if asked.is_some() && applied > snapshot {
+            // openraft ignores a trigger until it has handled the end of the previous build, so repeat it.
+            let is_pending = progress.borrow().snapshot == snapshot;
+            if is_pending && raft.trigger().snapshot().await.is_err() {
+                return;
+            }
             continue;
         }
         let (measured, disk) = (keeper.clone(), log.clone());
@@ -120,7 +122,7 @@ pub(super) async fn bound_log(
             return;
         }
         // A renewal at the same position shows no progress to wait for.
-        asked = (applied > snapshot).then(|| (reason, Instant::now()));
+        asked = (applied > snapshot).then_some(reason);
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
+use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::{self, Engine};
 
 use super::{
@@ -131,6 +132,34 @@ fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
     cluster.assert_equal_digests();
     (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
     assert!((0..2).any(|index| cluster.log(index).contains("the snapshot: malformed")));
+}
+
+/// openraft ignores the trigger, and the recreated snapshot has the position of the corrupt one.
+#[test]
+fn a_snapshot_that_becomes_due_while_another_is_recreated_is_taken() {
+    let settings = [SCRUB[0], ("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "2")];
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &settings);
+    // Snapshots are dumps in this version, so writes continue while one is stalled.
+    cluster.nodes[0].speaks = Some(4);
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    write_large(&cluster, 0, 1);
+    run(&cluster, 0, "SAVE");
+    let (saved, term) = cluster.status(0).map(|status| (status.snapshot, status.term)).unwrap();
+
+    // Only an unfinished dump has this prefix.
+    disks[0].inject(DiskFault::Stalled, &format!("/snapshots/{saved}-{term}-"));
+    flip_largest(&data_dir(&cluster, 0).join("snapshots"), "snap");
+    wait_for("the second dump", || cluster.log(0).matches("snapshot_begun").count() >= 2);
+    write_large(&cluster, 0, 8);
+    wait_for("the trigger", || cluster.log(0).contains("the log has grown"));
+    // The Raft core handles this write after the trigger.
+    run(&cluster, 0, "SET after yes");
+    assert_eq!(cluster.status(0).unwrap().snapshot, saved);
+
+    disks[0].heal();
+    wait_for("the purge", || cluster.status(0).unwrap().purged > saved);
 }
 
 /// `is_flushed`: the storage holds the entries that the log loses. `restarts`: the corrupt record is not in the newest
