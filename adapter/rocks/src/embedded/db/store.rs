@@ -10,8 +10,8 @@ use adapter_api::keyspace::{Direction, Following};
 use adapter_api::reserved::ADOPTION;
 use conf::Storage;
 use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, ReadOptions, Snapshot, WriteBatch,
-    WriteOptions,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, ReadOptions, Snapshot,
+    WriteBatch, WriteOptions,
 };
 
 use super::faults::Faults;
@@ -359,13 +359,17 @@ impl Store {
         Ok(())
     }
 
-    /// Flushes the memtables of all families atomically, optionally waiting for completion.
+    /// Flushes the memtables of all families atomically. Waits for completion if `wait` is set or writes are stopped.
     pub(super) fn flush_buffers(&self, wait: bool) -> Result<(), StorageError> {
         let families = Family::ALL.iter().map(|family| self.cf(*family)).collect::<Result<Vec<_>, _>>()?;
         let families: Vec<&&ColumnFamily> = families.iter().collect();
         let mut options = FlushOptions::default();
         options.set_wait(wait);
-        self.db.flush_cfs_opt(&families, &options).map_err(self.faults.record("flush"))
+        match self.db.flush_cfs_opt(&families, &options) {
+            // During a write stop, RocksDB accepts only a flush that waits.
+            Err(stop) if !wait && stop.kind() == ErrorKind::TryAgain => self.flush_buffers(true),
+            flushed => flushed.map_err(self.faults.record("flush")),
+        }
     }
 
     /// Syncs the WAL.
@@ -550,5 +554,28 @@ impl Store {
 
     pub(crate) fn tombstones(&self) -> &Tombstones {
         &self.tombstones
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{new_store, put_list};
+
+    #[test]
+    fn a_background_flush_succeeds_during_a_write_stop() {
+        let (_dir, store) = new_store();
+        put_list(&store, 10, 10);
+        store.lock_and_drain().unwrap();
+        // A new store has one file in level 0, which is too few for a compaction to end the stop.
+        let state = store.cf(Family::State).unwrap();
+        store.db.set_options_cf(state, &[("level0_stop_writes_trigger", "1")]).unwrap();
+        let mut no_wait = FlushOptions::default();
+        no_wait.set_wait(false);
+        assert_eq!(store.db.flush_opt(&no_wait).unwrap_err().kind(), ErrorKind::TryAgain);
+        assert_ne!(store.property("rocksdb.num-entries-active-mem-table"), 0);
+
+        store.flush_buffers(false).unwrap();
+        assert_eq!(store.property("rocksdb.num-entries-active-mem-table"), 0);
     }
 }
