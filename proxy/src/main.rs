@@ -1,9 +1,8 @@
-//! The `raft-proxy` binary: everything it does is in the library's `cli`.
+//! The `raft-proxy` binary: an allocator, and the library's `cli`.
 
-/// Replies, batches and keys cause many small allocations on all threads.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+mod allocator;
 
 fn main() {
+    allocator::configure();
     raft_proxy::cli::run_and_exit()
 }
