@@ -38,6 +38,8 @@ pub(super) struct Counts {
 /// Runs until it is dropped.
 pub(super) struct Load {
     pub(super) counts: Arc<Counts>,
+    /// The number of distinct keys that it writes.
+    pub(super) keys: u64,
     _runtime: Runtime,
 }
 
@@ -58,7 +60,7 @@ impl Load {
             let offset = interval.unwrap_or_default().mul_f64(index as f64 / connections as f64);
             runtime.spawn(client.run(ports[index % ports.len()], Instant::now() + offset));
         }
-        Self { counts, _runtime: runtime }
+        Self { counts, keys: (connections * commands) as u64, _runtime: runtime }
     }
 }
 

@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tests::ask::{ask, wait_for};
-use tests::cluster::Cluster;
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::{self, Engine};
 use tests::{long_form, process};
@@ -83,13 +83,22 @@ fn metric(cluster: &Cluster, node: usize, name: &str) -> u64 {
 }
 
 /// Waits until these nodes have purged all entries that they hold now.
-fn wait_for_log_turnover(cluster: &Cluster, nodes: &[usize], term: u64) {
+///
+/// That can take two snapshots, and a full dump is due only when the log is as large as the last one. A slow machine
+/// may therefore exceed the timeout until it has written three times the size of the data.
+fn wait_for_log_turnover(cluster: &Cluster, nodes: &[usize], term: u64, load: &Load) {
     let ends: Vec<u64> = nodes.iter().map(|node| metric(cluster, *node, "log_last_index")).collect();
-    wait_for("snapshots to keep up with the log", || {
-        sleep(Duration::from_millis(250));
-        assert_stable(cluster, term);
-        nodes.iter().zip(&ends).all(|(node, end)| metric(cluster, *node, "log_purged_index") > *end)
-    });
+    let acknowledged = || load.counts.acknowledged.load(Relaxed);
+    let (start, max_writes) = (Instant::now(), acknowledged() + 3 * load.keys);
+    while nodes.iter().zip(&ends).any(|(node, end)| metric(cluster, *node, "log_purged_index") <= *end) {
+        let writes = acknowledged();
+        assert!(start.elapsed() < WAIT_TIMEOUT || writes < max_writes, "snapshots fall behind the log");
+        wait_for("acknowledged writes", || {
+            sleep(Duration::from_millis(250));
+            assert_stable(cluster, term);
+            acknowledged() > writes
+        });
+    }
 }
 
 /// One follower writes slowly to the files whose path contains `slow_files`.
@@ -109,7 +118,7 @@ fn overload(engine: Engine, value_bytes: usize, slow_files: Option<&str>) {
     let start = Instant::now();
     println!("node {} leads; {rate:.0} writes/s are sustainable", leader + 1);
     long_form::repeat(time_share().max(SHORT_FORM), || {
-        wait_for_log_turnover(&cluster, &healthy, term);
+        wait_for_log_turnover(&cluster, &healthy, term, &load);
         println!("{:.1?}: {:?} MiB, {:?}", start.elapsed(), assert_stable(&cluster, term), load.counts);
     });
     assert!(load.counts.acknowledged.load(Relaxed) > 0);
