@@ -62,6 +62,7 @@ macro_rules! forward_reads {
             fn list_get(key: &[u8], index: u64) -> Outcome<Option<Bytes>>;
             fn list_visit(key: &[u8], from: u64, direction: Direction, visit: &mut ElementVisitor<'_>) -> Outcome<()>;
             fn stream_get(key: &[u8], name: &[u8]) -> Outcome<Option<Bytes>>;
+            fn stream_get_many(key: &[u8], names: &[&[u8]], max_bytes: usize) -> Outcome<Vec<Option<Bytes>>>;
             fn stream_visit(
                 key: &[u8], from: &[u8], to: &[u8], direction: Direction, visit: &mut RecordVisitor<'_>
             ) -> Outcome<()>;

@@ -453,6 +453,20 @@ pub trait Keyspace {
 
     /// The record of a stream under a name.
     fn stream_get(&self, key: &[u8], name: &[u8]) -> Outcome<Option<Bytes>>;
+    /// The records with these names, which must ascend. Stops after the record that brings their size to `max_bytes`,
+    /// which must be positive.
+    fn stream_get_many(&self, key: &[u8], names: &[&[u8]], max_bytes: usize) -> Outcome<Vec<Option<Bytes>>> {
+        let (mut records, mut bytes) = (Vec::with_capacity(names.len()), 0);
+        for name in names {
+            let record = self.stream_get(key, name)?;
+            bytes += record.as_ref().map_or(0, Bytes::len);
+            records.push(record);
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+        Ok(records)
+    }
     /// Visits the records of a stream whose names are in `from..to`, in the order of their bytes.
     fn stream_visit(
         &self,

@@ -254,6 +254,12 @@ where
         self.value(self.inner.stream_get(key, name))
     }
 
+    fn stream_get_many(&self, key: &[u8], names: &[&[u8]], max_bytes: usize) -> Outcome<Vec<Option<Bytes>>> {
+        // Charged as single look-ups, so that old log entries use the same budget.
+        let records = self.inner.stream_get_many(key, names, max_bytes)?;
+        records.into_iter().map(|record| self.value(Ok(record))).collect()
+    }
+
     fn stream_visit(
         &self,
         key: &[u8],
@@ -449,6 +455,21 @@ mod tests {
             let mut metered = Metered::new(&mut keyspace, u16::MAX);
             metered.stream_remove_range(b"s", &[2], &[3], count).unwrap();
             assert_eq!(metered.work(), STEP + ITEM * count.min(cap));
+        }
+    }
+
+    #[test]
+    fn a_multi_get_costs_as_much_as_its_single_lookups() {
+        let mut keyspace = MemoryKeyspace::new(0);
+        crate::transcript::run(&mut keyspace, "XADD s 1 f v");
+        keyspace.stream_put(b"s", b"z2", &[0; 100]).unwrap();
+        let names: [&[u8]; 3] = [b"z1", b"z2", b"z3"];
+        for (max_bytes, count) in [(100, 2), (101, 3)] {
+            let (many, single) = (Metered::new(&keyspace, 5), Metered::new(&keyspace, 5));
+            let records: Vec<_> =
+                names[..count].iter().map(|name| single.stream_get(b"s", name).unwrap()).collect();
+            assert_eq!(many.stream_get_many(b"s", &names, max_bytes).unwrap(), records);
+            assert_eq!(many.work(), single.work());
         }
     }
 }

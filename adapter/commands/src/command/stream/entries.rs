@@ -138,6 +138,17 @@ pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8], id: Id) -> O
     keyspace.stream_get(key, &entry_name(id))
 }
 
+/// The records of entries with ascending ids. Stops after the record that brings their size to `max_bytes`.
+pub(super) fn find_many(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    ids: impl Iterator<Item = Id>,
+    max_bytes: usize,
+) -> Outcome<Vec<Option<Bytes>>> {
+    let names: Vec<_> = ids.map(entry_name).collect();
+    keyspace.stream_get_many(key, &names.iter().map(|name| &name[..]).collect::<Vec<_>>(), max_bytes)
+}
+
 /// Formats an entry for a reply.
 pub(super) fn reply((id, record): &Entry) -> Outcome<Reply> {
     Ok(Reply::Array(vec![Reply::Bulk(id.text()), Reply::bulks(unpack_fields(record)?)]))

@@ -291,8 +291,10 @@ pub(super) fn page_of(
     count: u64,
 ) -> Outcome<Vec<(Id, Pending)>> {
     let ids = ids_of(keyspace, key, group, consumer, from, count)?;
-    let known = |id| Ok((id, pending(keyspace, key, group, id)?.ok_or_else(corrupt)?));
-    ids.into_iter().map(known).collect()
+    let names: Vec<_> = ids.iter().map(|id| Part::Pending(*id).name(group.number)).collect();
+    let names: Vec<_> = names.iter().map(|name| &name[..]).collect();
+    let records = ids.into_iter().zip(keyspace.stream_get_many(key, &names, usize::MAX)?);
+    records.map(|(id, stored)| Ok((id, Pending::decode(&stored.ok_or_else(corrupt)?)?))).collect()
 }
 
 /// Up to `count` records of a range, decoded.

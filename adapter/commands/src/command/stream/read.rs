@@ -365,19 +365,17 @@ impl Delivery<'_> {
         let Some(from) = after.next() else { return Ok(Reply::Array(Vec::new())) };
         let count = self.args.count.min(MAX_DELIVERED.0);
         let pending = group::page_of(keyspace, self.key, &open.group, self.caller, from, count)?;
-        let (now_ms, mut replies, mut bytes) = (keyspace.now_ms(), Vec::new(), 0);
-        for (id, before) in pending {
-            let Some(record) = entries::find(keyspace, self.key, id)? else {
+        let records =
+            entries::find_many(keyspace, self.key, pending.iter().map(|(id, _)| *id), MAX_DELIVERED.1)?;
+        let (now_ms, mut replies) = (keyspace.now_ms(), Vec::new());
+        for ((id, before), record) in pending.into_iter().zip(records) {
+            let Some(record) = record else {
                 replies.push(Reply::Array(vec![Reply::Bulk(id.text()), Reply::NullArray]));
                 continue;
             };
             let count = Pending::count_after(keyspace, before.count);
             open.put(keyspace, id, Some(before), Pending { delivered: now_ms, count, ..before })?;
-            bytes += record.len();
             replies.push(entries::reply(&(id, record))?);
-            if bytes >= MAX_DELIVERED.1 {
-                break;
-            }
         }
         Ok(Reply::Array(replies))
     }

@@ -15,6 +15,7 @@
 //! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`effects`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
+//! | [`multi_get`] | look-ups of many rows in key order |
 //! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`compaction`] | size estimates and manual compaction |
@@ -31,6 +32,7 @@ pub(crate) mod effects;
 pub(crate) mod entries;
 mod faults;
 pub(crate) mod key_range;
+pub(crate) mod multi_get;
 pub(crate) mod names;
 mod options;
 pub(crate) mod record;

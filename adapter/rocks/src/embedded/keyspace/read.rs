@@ -312,6 +312,19 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         self.source.get(Family::Elements, &record_key(version, name), Bytes::copy_from_slice)
     }
 
+    fn stream_get_many(&self, key: &[u8], names: &[&[u8]], max_bytes: usize) -> Outcome<Vec<Option<Bytes>>> {
+        let key = &*self.name(key)?;
+        let Some((_, version)) = self.content(key)? else { return Ok(vec![None; names.len()]) };
+        let rows: Vec<_> = names.iter().map(|name| record_key(version, name)).collect();
+        let (mut records, mut bytes) = (Vec::with_capacity(rows.len()), 0);
+        self.source.multi_get(Family::Elements, &rows, &mut |record| {
+            bytes += record.map_or(0, <[u8]>::len);
+            records.push(record.map(Bytes::copy_from_slice));
+            Ok(if bytes >= max_bytes { Flow::Break(()) } else { Flow::Continue(()) })
+        })?;
+        Ok(records)
+    }
+
     fn stream_visit(
         &self,
         key: &[u8],

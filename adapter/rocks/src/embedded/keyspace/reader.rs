@@ -6,9 +6,10 @@ use adapter_api::keyspace::{Direction, Flow};
 use bytes::Bytes;
 
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::multi_get::ValueVisitor;
 use crate::embedded::db::scan::Visitor;
 use crate::embedded::db::scan_cache::CommitCount;
-use crate::embedded::db::schema::{Family, Record};
+use crate::embedded::db::schema::{Family, KeyBuf, Record};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::damaged;
@@ -22,6 +23,19 @@ pub(crate) trait Reader {
 
     /// Looks up a value and decodes it.
     fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>>;
+
+    /// Visits the values of rows with ascending keys.
+    fn multi_get(&self, family: Family, keys: &[KeyBuf], visit: &mut ValueVisitor<'_>) -> Outcome<()>;
+
+    /// Like `multi_get`, with one look-up for each key.
+    fn get_each(&self, family: Family, keys: &[KeyBuf], visit: &mut ValueVisitor<'_>) -> Outcome<()> {
+        for key in keys {
+            if self.get(family, key, |value| visit(Some(value)))?.unwrap_or_else(|| visit(None))?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
 
     /// Visits the keys of a range in order, or in reverse. Returns whether the visitor stopped the scan.
     fn scan(

@@ -17,12 +17,15 @@ use rocksdb::Snapshot;
 use crate::embedded::db::commit_lock::CommitPin;
 use crate::embedded::db::effects::Effect;
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::multi_get::ValueVisitor;
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Layers};
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::scan_cache::CommitCount;
-use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
+use crate::embedded::db::schema::{
+    Family, KeyBuf, Record, deadline_key, meta_key, split_deadline, version_range,
+};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
@@ -280,6 +283,23 @@ impl Reader for StoreReader<'_> {
         let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
         self.check_ids()?;
         Ok(found)
+    }
+
+    fn multi_get(&self, family: Family, keys: &[KeyBuf], visit: &mut ValueVisitor<'_>) -> Outcome<()> {
+        let Isolation::CommitsPinned { layers, .. } = &self.isolation else {
+            return self.get_each(family, keys, visit);
+        };
+        self.spend(LOOKUP * keys.len() as u64)?;
+        let layers = layers.get_or_init(|| self.store.layers());
+        self.store.multi_get(
+            family,
+            keys,
+            |key| Some(layers.get(family, key)?.value.as_deref()),
+            &mut |value| {
+                self.spend(value.map_or(0, <[u8]>::len) as u64 / BYTES)?;
+                visit(value)
+            },
+        )
     }
 
     fn scan(

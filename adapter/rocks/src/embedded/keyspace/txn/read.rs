@@ -6,9 +6,10 @@ use adapter_api::keyspace::{Direction, Flow};
 
 use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::multi_get::ValueVisitor;
 use crate::embedded::db::rows::RangeDeletion;
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
-use crate::embedded::db::schema::Family;
+use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
@@ -17,6 +18,14 @@ use crate::embedded::offload::remote::RemoteValues;
 impl Overlay<'_> {
     fn is_in_hole(&self, family: Family, key: &[u8]) -> bool {
         self.holes.iter().any(|(of, from, to)| *of == family && from.as_slice() <= key && key < to.as_slice())
+    }
+
+    /// The value or absence of a row, if the run's own effects decide it.
+    fn uncommitted(&self, family: Family, key: &[u8]) -> Option<Option<&[u8]>> {
+        match self.pending[family as usize].get(key) {
+            Some(effect) => Some(effect.value.as_deref()),
+            None => (self.nothing_below(family, key) || self.is_in_hole(family, key)).then_some(None),
+        }
     }
 
     /// The parts of a range in ascending order, and whether each is a hole.
@@ -60,11 +69,8 @@ impl Reader for Overlay<'_> {
     }
 
     fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
-        if let Some(effect) = self.pending[family as usize].get(key) {
-            return Ok(effect.value.as_deref().map(decode));
-        }
-        if self.nothing_below(family, key) || self.is_in_hole(family, key) {
-            return Ok(None);
+        if let Some(value) = self.uncommitted(family, key) {
+            return Ok(value.map(decode));
         }
         if let Some(speculation) = &self.speculation {
             return speculation.get(self.store, family, key, decode);
@@ -80,6 +86,16 @@ impl Reader for Overlay<'_> {
             return self.store.get(None, family, key, decode);
         }
         self.store.row(&self.layers, family, key, decode)
+    }
+
+    fn multi_get(&self, family: Family, keys: &[KeyBuf], visit: &mut ValueVisitor<'_>) -> Outcome<()> {
+        if self.speculation.is_some() || self.dry_run.is_some() {
+            return self.get_each(family, keys, visit);
+        }
+        let buffered = |key: &[u8]| {
+            self.uncommitted(family, key).or_else(|| Some(self.layers.get(family, key)?.value.as_deref()))
+        };
+        self.store.multi_get(family, keys, buffered, visit)
     }
 
     fn scan(
