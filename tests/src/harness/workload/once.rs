@@ -100,6 +100,10 @@ impl Worker {
             }
             _ => until_answered(&mut self.client, &requests),
         };
+        if let Answer::Lost(last) = &told.answer {
+            // The history records only that the outcome is unknown.
+            eprintln!("{key}: the last attempt at {call:?} ended with {last}");
+        }
         operation(self.client.number, key, call, told)
     }
 
