@@ -119,3 +119,5 @@ pub const WITH_BOUNDED_ENTRIES_READ: u16 = 6;
 pub const WITH_LCS_COST: u16 = 6;
 /// An ACL rule that denies a category also revokes the first arguments that were allowed for its commands.
 pub const WITH_REVOKED_FIRST_ARGS: u16 = 6;
+/// A command that is rejected with `OOM` or `LOADING` in the log does not use its `RAFT.ONCE` sequence number.
+pub const WITH_RETRYABLE_REJECTIONS: u16 = 6;

@@ -14,6 +14,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, SESSIONS};
+use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
 use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
@@ -203,6 +204,14 @@ fn keys_of_once(args: &[&[u8]]) -> Vec<usize> {
     keys.into_iter().map(|index| INNER + index).collect()
 }
 
+/// Whether a command had no effect, and failed with a code that the proxy also returns without consulting the session.
+/// A client cannot tell the two apart, so it must be able to retry both with the same sequence number.
+///
+/// An error that a script returns is `Ok`, because the script may have written before.
+fn is_rejection(outcome: &Outcome<Reply>) -> bool {
+    matches!(outcome, Err(Stop::Error(text)) if text.starts_with("OOM ") || text.starts_with("LOADING "))
+}
+
 fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let (id, sequence, inner) =
         (call.arg(1), sequence(call.arg(2), keyspace.cluster_version())?, call.from(INNER));
@@ -217,14 +226,16 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
     let database = keyspace.selected();
     let reads = matches!(resolve(inner)?.handler, Handler::Read(_));
     // Every cluster version with sessions also supports multiple databases.
-    let reply = match run_in_entry(keyspace, Some(database), inner, call.seed, room) {
-        // Errors are stored too: the client may have seen one while a duplicate attempt is still in flight.
+    let outcome = run_in_entry(keyspace, Some(database), inner, call.seed, room);
+    let is_rejected = keyspace.cluster_version() >= WITH_RETRYABLE_REJECTIONS && is_rejection(&outcome);
+    let reply = match outcome {
         Ok(reply) => reply,
         Err(Stop::Error(text)) => Reply::Error(text),
         Err(stop) => return Err(stop),
     };
-    // Reads are safe to repeat, so they do not advance the sequence number.
-    if !reads {
+    // Reads and rejected commands are safe to repeat. Other errors are stored: the client may have seen one while a
+    // duplicate attempt is still in flight.
+    if !reads && !is_rejected {
         (session.sequence, session.reply) = (sequence, StoredReply::of(&reply));
     }
     in_session_database(keyspace, |keyspace| session.write(keyspace, id))?;
@@ -237,6 +248,7 @@ mod tests {
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
+    use crate::command::scripting::{SCRIPT, ScriptContext};
 
     fn run(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -288,6 +300,44 @@ mod tests {
             run(&mut keyspace, &format!("SET k {value}")).unwrap();
             let read = run(&mut keyspace, &format!("RAFT.ONCE {id} 2 GET k")).unwrap();
             assert_eq!(read, Reply::bulk(value.as_bytes()));
+        }
+    }
+
+    /// Calls a script three times with one sequence number; the data is full at the first and the last attempt.
+    fn attempts(version: u16, source: &str) -> ([Reply; 3], MemoryKeyspace) {
+        let (mut keyspace, id) = opened("60");
+        keyspace.set_cluster_version(version);
+        run(&mut keyspace, "RPUSH l a b c").unwrap();
+        let replies = [true, false, true].map(|is_full| {
+            let context = ScriptContext { version, is_full, ..ScriptContext::default() };
+            let context = String::from_utf8(context.encode()).unwrap();
+            let args = [ONCE, &id, "1", SCRIPT, &context, "EVAL", source, "0"].map(str::as_bytes);
+            run_in_entry(&mut keyspace, Some(0), &args, 1, &mut ReadBudget::default()).unwrap()
+        });
+        (replies, keyspace)
+    }
+
+    #[test]
+    fn a_script_that_finds_no_room_uses_its_number_only_in_older_versions() {
+        for source in [
+            "return redis.call('INCR', 'n')",
+            "redis.call('GET', 'n') return redis.pcall('INCR', 'n')",
+            "#!lua\nreturn redis.call('INCR', 'n')",
+        ] {
+            let ([rejection, retries @ ..], _) = attempts(WITH_RETRYABLE_REJECTIONS, source);
+            assert!(matches!(&rejection, Reply::Error(text) if text.starts_with("OOM ")), "{rejection:?}");
+            assert_eq!(retries, [1, 1].map(Reply::Integer), "{source}");
+            assert_eq!(attempts(WITH_RETRYABLE_REJECTIONS - 1, source).0.to_vec(), vec![rejection; 3]);
+        }
+    }
+
+    #[test]
+    fn a_script_that_writes_and_then_imitates_a_rejection_runs_once() {
+        for ending in ["return {err='OOM x'}", "error({err='OOM x'})", "return {err='LOADING x'}"] {
+            let source = format!("redis.call('LPOP', 'l') {ending}");
+            let (replies, mut keyspace) = attempts(WITH_RETRYABLE_REJECTIONS, &source);
+            assert!(replies.iter().all(|reply| reply.is_error() && *reply == replies[0]), "{replies:?}");
+            assert_eq!(run(&mut keyspace, "LLEN l").unwrap(), Reply::Integer(2), "{ending}");
         }
     }
 

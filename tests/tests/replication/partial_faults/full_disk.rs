@@ -52,6 +52,8 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
         let mut connections = [0, 1, 2].map(|index| cluster.connect(index));
         long_form::repeat(long_form::share(engine::all().len() as u32), || {
             (0..300).for_each(|key| connections[0].set(key, &value).unwrap());
+            let session: String = ask(&mut connections[0], "RAFT.SESSION OPEN").unwrap();
+            let once = format!("RAFT.ONCE {session} 1 EVAL return(redis.call('INCR','count')) 0");
             cluster.settle();
             let fillers = [0, 1, 2].map(|index| Filler::start(&data_dir(&cluster, index)));
             for (index, connection) in connections.iter_mut().enumerate() {
@@ -68,12 +70,17 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
             }
             assert_eq!(redis::pipe().atomic().del("none").query(&mut connections[0]), Ok((0,)));
             assert!(ask::<()>(&mut connections[0], "EVAL redis.call('INCR','count') 0").is_err());
+            assert_eq!(ask::<u64>(&mut connections[0], &once).unwrap_err().code(), Some("OOM"));
             drop(fillers);
             for (index, connection) in connections.iter_mut().enumerate() {
                 count += count_until(connection, true);
                 wait_for("a snapshot", || ask::<()>(connection, "SAVE").is_ok());
                 wait_for_no_alarm(&cluster, index);
                 assert!(cluster.status(index).unwrap().storage.ok);
+            }
+            count += 1;
+            for connection in &mut connections {
+                assert_eq!(ask(connection, &once), Ok(count));
             }
             assert_eq!(connections[0].get("count"), Ok(count));
             cluster.settle();

@@ -1,6 +1,7 @@
 use super::*;
 use crate::command::run_batch;
 use adapter_api::batch::Batch;
+use adapter_api::keyspace::KeyspaceMut;
 use adapter_memory::MemoryKeyspace;
 
 const NOW: u64 = 1_000_000;
@@ -112,6 +113,22 @@ fn an_incomplete_copy_is_not_readable_and_is_discarded() {
     }
     node.op(&Op::End, &Steps::default());
     assert_eq!((node.ask("DBSIZE"), node.ask("SET a 1")), (Reply::Integer(0), Reply::OK));
+}
+
+#[test]
+fn a_script_that_is_rejected_during_a_load_can_be_retried_with_its_sequence_number() {
+    let gate = adapter_api::version::WITH_RETRYABLE_REJECTIONS;
+    for (version, retried) in [(gate - 1, LOADING.into()), (gate, Reply::Integer(1))] {
+        let mut node = Node(MemoryKeyspace::new(NOW));
+        let Reply::Bulk(id) = node.ask("RAFT.SESSION OPEN") else { panic!("no session id") };
+        let once = format!("RAFT.ONCE {} 1 EVAL return(redis.call('INCR','n')) 0", id.escape_ascii());
+        node.op(&Op::Start(Setup::default(), vec![("host".to_owned(), 1)]), &Steps::default());
+        node.change(0, Change::Load("id".to_owned()));
+        node.0.set_cluster_version(version);
+        assert_eq!(node.ask(&once), LOADING.into());
+        node.op(&Op::End, &Steps::default());
+        assert_eq!([node.ask(&once), node.ask(&once)], [retried.clone(), retried]);
+    }
 }
 
 #[test]

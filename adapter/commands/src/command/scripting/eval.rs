@@ -3,7 +3,9 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::{WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_UNCOUNTED_ATTEMPTS};
+use adapter_api::version::{
+    WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_RETRYABLE_REJECTIONS, WITH_UNCOUNTED_ATTEMPTS,
+};
 use bytes::Bytes;
 use script::{Failed, Library, Script, StateKind};
 
@@ -255,7 +257,15 @@ impl Executable {
                 told.end(reply.is_error());
                 report(data, told);
             }
-            result
+            // `RAFT.ONCE` must know that a script that was stopped at its first write had no effect.
+            let may_be_rejected =
+                terms.is_full && written.is_nothing() && terms.version >= WITH_RETRYABLE_REJECTIONS;
+            match result {
+                Ok(Some(Reply::Error(text))) if may_be_rejected && text.starts_with("OOM ") => {
+                    Err(Stop::Error(text))
+                }
+                result => result,
+            }
         };
         match attempt(StateKind::Warm)? {
             Some(reply) => Ok(reply),
