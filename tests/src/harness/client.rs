@@ -115,7 +115,9 @@ impl Connection {
 
 /// Classifies an error reply by outcome, as specified in docs/guarantees.md.
 fn refusal(text: String) -> Answer {
-    let is = |codes: &[&str]| text.split(' ').next().is_some_and(|code| codes.contains(&code));
+    // As in Redis, a rejected `EXEC` wraps the cause.
+    let cause = text.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(&text);
+    let is = |codes: &[&str]| cause.split(' ').next().is_some_and(|code| codes.contains(&code));
     // The node has just started and has not yet connected to its Kiwi.
     let has_no_storage = text.contains("the storage is not connected");
     if has_no_storage || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE", "OOM"]) {
