@@ -78,6 +78,20 @@ fn commands_rejected_at_the_limit_match_redis() {
 }
 
 #[test]
+fn a_rejected_exactly_once_transaction_ends_and_can_be_repeated_on_its_connection() {
+    let solo = Solo::start(&[]);
+    let (mut client, mut admin) = (solo.client(), solo.client());
+    let exec = format!("RAFT.ONCE {} 1 EXEC", client.ask("RAFT.SESSION OPEN").replace('"', ""));
+    client.check(&[("SET k v", "+OK"), ("WATCH k", "+OK"), ("MULTI", "+OK"), ("INCR n", "+QUEUED")]);
+    admin.check(&[("CONFIG SET maxmemory 1", "+OK")]);
+    client.check(&[(&exec, OOM), ("EXISTS n", ":0")]);
+    admin.check(&[("CONFIG SET maxmemory 0", "+OK"), ("DEL k", ":1")]);
+    for _ in 0..2 {
+        client.check(&[("MULTI", "+OK"), ("INCR n", "+QUEUED"), (&exec, "[:1]")]);
+    }
+}
+
+#[test]
 fn overwrites_of_little_live_data_are_never_refused() {
     let solo = Solo::start(&[("limits.max_data_bytes", "30MiB")]);
     let mut client = solo.client();

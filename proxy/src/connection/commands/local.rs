@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use adapter::command::Group;
+use adapter::command::{Group, once};
 use adapter::{Reply, Stop};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -48,6 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Answers a rejected call. A rejected `EXEC` ends the transaction, and says so even if there is none.
+    /// `RAFT.ONCE … EXEC` ends it too, but keeps its error code.
     pub(crate) async fn refuse_call(&mut self, args: &[&[u8]], stop: Stop) -> Result<(), Closed> {
         if local_commands::audited::is_denied(&stop) {
             Box::pin(local_commands::audited::denied(&self.caller.context(), args, &stop)).await;
@@ -57,15 +58,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if let Some(found) = named {
             self.caller.shared.stats.by_command.rejected(found.spec);
         }
-        match (named, Reply::from(stop)) {
-            (Some(Found { parent: None, spec }), Reply::Error(text)) if spec.name == "exec" => {
-                self.caller.session.transaction = None;
-                self.caller.session.watched = Watched::default();
+        let is_exec = matches!(named, Some(Found { parent: None, spec }) if spec.name == "exec");
+        if is_exec || once::runs_exec(args) && self.caller.session.transaction.is_some() {
+            self.caller.session.transaction = None;
+            self.caller.session.watched = Watched::default();
+        }
+        match Reply::from(stop) {
+            Reply::Error(text) if is_exec => {
                 let why = text.strip_prefix("ERR ").unwrap_or(&text);
                 let text = format!("EXECABORT Transaction discarded because of: {why}");
                 self.put(&Reply::Error(text.into())).await
             }
-            (_, reply) => self.refuse(&reply).await,
+            reply => self.refuse(&reply).await,
         }
     }
 
