@@ -42,9 +42,11 @@ const DISK_SIZE: &str = "512m";
 const KIWI_DISK_SIZE: &str = "768m";
 /// How much the log grows between two snapshots.
 pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
+/// The pause between two comparisons of all content.
+pub(super) const COMPARE_INTERVAL: &str = "3s";
 /// Makes replica comparisons, snapshots and log purges happen within seconds.
 const SETTINGS: [(&str, &str); 6] = [
-    ("raft.compare_interval", "3s"),
+    ("raft.compare_interval", COMPARE_INTERVAL),
     ("raft.lease_reads", "true"),
     ("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES),
     ("raft.keep_entries", "50"),
@@ -297,6 +299,13 @@ impl Deployment {
         patience: Duration,
     ) -> std::result::Result<Frame, String> {
         ask(self.slots[slot].address(), words, patience)
+    }
+
+    /// Sets an option on every member but `except`. A restart resets it.
+    pub(super) fn set_option(&self, name: &str, value: &str, except: Option<usize>) -> Result<()> {
+        let words = format!("CONFIG SET {name} {value}");
+        let mut slots = self.members().into_iter().filter(|slot| Some(*slot) != except);
+        slots.try_for_each(|slot| self.ask(slot, &words).map(drop)).map_err(Failure::Broken)
     }
 
     /// A node's `RAFT.STATUS` reply.

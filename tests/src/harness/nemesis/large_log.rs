@@ -21,15 +21,9 @@ impl Crash {
     }
 }
 
-fn set_snapshot_interval(deployment: &Deployment, bytes: &str, except: Option<usize>) -> Result<()> {
-    let words = format!("CONFIG SET raft.snapshot_log_bytes {bytes}");
-    let mut slots = deployment.members().into_iter().filter(|slot| Some(*slot) != except);
-    slots.try_for_each(|slot| deployment.ask(slot, &words).map(drop)).map_err(Failure::Broken)
-}
-
 impl Fault for Crash {
     fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
-        set_snapshot_interval(deployment, "1GiB", None)?;
+        deployment.set_option("raft.snapshot_log_bytes", "1GiB", None)?;
         let words = format!("SET large {}", "x".repeat(VALUE_BYTES));
         for _ in 0..VALUES {
             deployment.ask(self.slot, &words).map_err(Failure::Broken)?;
@@ -39,7 +33,7 @@ impl Fault for Crash {
 
     fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
         let seen = self.kill.end(deployment)?;
-        set_snapshot_interval(deployment, SNAPSHOT_LOG_BYTES, Some(self.slot))?;
+        deployment.set_option("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES, Some(self.slot))?;
         Ok(format!("after {VALUES} writes of {VALUE_BYTES} bytes: {seen}"))
     }
 }

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use super::Fault;
 use crate::disk_fault::{Disk, DiskFault};
 use crate::engine::Engine;
-use crate::harness::deployment::{Deployment, WAIT_TIMEOUT};
+use crate::harness::deployment::{COMPARE_INTERVAL, Deployment, WAIT_TIMEOUT};
 use crate::harness::failure::{Failure, Result};
 
 /// A fault of some files on some nodes.
@@ -94,11 +94,14 @@ impl StalledApply {
         // The value fills a block of its own, which no other read brings into the cache.
         deployment.ask(slot, &format!("SET cold {}", "x".repeat(16 << 10))).map_err(Failure::Broken)?;
         deployment.ask(slot, "STRLEN cold").map_err(Failure::Broken)?;
+        // A comparison of all content would load the key into the cache. The restart resets the option on this node.
+        deployment.set_option("raft.compare_interval", "0s", None)?;
         deployment.signal(slot, Signal::SIGTERM)?;
         deployment.sidecar(slot)?.wait(WAIT_TIMEOUT);
         deployment.launch(slot)?;
         deployment
             .until("a restarted node to serve", |deployment| deployment.ask(slot, "GET warm").is_ok())?;
+        deployment.set_option("raft.compare_interval", "0s", None)?;
         if leads {
             deployment.operate(&format!("RAFT.TRANSFER_LEADER {}", deployment.id(slot)), None)?;
         }
@@ -121,6 +124,8 @@ impl Fault for StalledApply {
     }
 
     fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
-        self.0.end(deployment)
+        let seen = self.0.end(deployment)?;
+        deployment.set_option("raft.compare_interval", COMPARE_INTERVAL, None)?;
+        Ok(seen)
     }
 }
