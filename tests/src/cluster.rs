@@ -31,13 +31,21 @@ pub fn binary() -> PathBuf {
     beside_tests("raft-proxy")
 }
 
-/// A binary that is built beside the tests.
+/// A binary of this workspace: the optimized one in `BIN_DIR`, or the one that is built beside the tests.
 pub fn beside_tests(name: &str) -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let deps = test.parent().unwrap();
     let dir = if deps.ends_with("deps") { deps.parent().unwrap() } else { deps };
-    let path = dir.join(name);
-    assert!(path.exists(), "{} is missing: build it with `make build`", path.display());
+    let path = std::env::var_os("BIN_DIR").map_or_else(|| dir.to_owned(), PathBuf::from).join(name);
+    assert!(path.exists(), "{} is missing: run `cargo build`, or use `make t`", path.display());
+    path
+}
+
+/// The `raft-proxy` binary of an earlier release, which `make test-upgrade` builds.
+pub fn release(commit: &str) -> PathBuf {
+    let dir = std::env::var_os("RELEASES_DIR").expect("RELEASES_DIR is set, as by `make test-upgrade`");
+    let path = Path::new(&dir).join(commit).join("raft-proxy");
+    assert!(path.exists(), "{} is missing: add it to RELEASES in the Makefile", path.display());
     path
 }
 

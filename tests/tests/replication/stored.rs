@@ -15,16 +15,22 @@ use tests::http;
 
 type Settings = &'static [(&'static str, &'static str)];
 
-/// A member that was killed, so that opening it replays its log. Version 0.1.0 has no such directory.
+/// A member that was killed, so that opening it replays its log.
 const CRASHED: &str = "crashed";
+/// A member on the example plug-in.
+const BYTE_MAP: &str = "byte-map";
 
 /// The fixture directories, each with its engine and required settings.
-const FIXTURES: [(&str, Engine, Settings); 4] = [
+const FIXTURES: [(&str, Engine, Settings); 5] = [
     ("member", Engine::Embedded, &[]),
     (CRASHED, Engine::Embedded, &[]),
     ("alone", Engine::Embedded, &[("cluster.enabled", "false")]),
     ("beside-kiwi", Engine::StandIn, &[("storage.keep_values", "0")]),
+    (BYTE_MAP, Engine::Redb, &[]),
 ];
+
+/// The folders of `tests/stored`, oldest first.
+const RELEASES: [&str; 4] = ["0.1.0", "962ff66", "80ee39d", "a5319ab"];
 
 /// Every type, long and short, with and without deadlines.
 const CONTENT: &[&str] = &[
@@ -50,6 +56,13 @@ const CONTENT: &[&str] = &[
     "COPY hash hash DB 3",
     "SCRIPT LOAD return(1)",
     r#"JSON.SET document $ {"text":"a","list":[1,2.5,null],"nested":{"flag":true}}"#,
+    r#"VADD films VALUES 2 1 0 metropolis SETATTR {"year":1927}"#,
+    r#"VADD films VALUES 2 1 1 alien SETATTR {"year":1979}"#,
+    "VADD binary VALUES 3 1 -2 3 element BIN",
+    "VADD reduced REDUCE 2 VALUES 4 1 2 3 4 element NOQUANT",
+    "BF.RESERVE sparse 0.001 100000",
+    "BF.ADD sparse item",
+    "BF.INSERT valkey TIGHTENING 0.25 ITEMS item",
 ];
 
 /// Stores results that differ between cluster versions: its log entries must replay as they were first applied.
@@ -78,6 +91,10 @@ fn write_large_content(connection: &mut redis::Connection, round: u32) {
     }
     let fields: Vec<_> = pairs.iter().map(|(value, field)| (field, value)).collect();
     redis::cmd("HSET").arg("large:HSET").arg(fields).exec(connection).unwrap();
+    for (number, name) in &pairs {
+        ask::<()>(connection, &format!("VADD large:VADD VALUES 3 {number} {round} 1 {name}")).unwrap();
+        ask::<()>(connection, &format!("BF.ADD large:BF.ADD {name}")).unwrap();
+    }
     ask::<redis::Value>(connection, &format!("JSON.ARRAPPEND document $.list {round}")).unwrap();
     if round == 1 {
         redis::cmd("SET").arg("uploaded").arg(vec![b'x'; 2_200_000]).exec(connection).unwrap();
@@ -128,9 +145,9 @@ fn write_content(cluster: &Cluster) {
     }
 }
 
-/// Generates the fixtures for the binary in `RAFT_PROXY_BIN`, under the version name `STORED_AS`.
+/// Generates the fixtures for the binaries in `BIN_DIR`, under the version name `STORED_AS`.
 #[test]
-#[ignore = "writes into the source tree: see tests/stored/README.md"]
+#[ignore = "manual: see tests/stored/README.md"]
 fn generate_fixtures() {
     let name = std::env::var("STORED_AS").expect("STORED_AS names the version");
     let version = stored().join(name);
@@ -184,11 +201,28 @@ fn generate_fixtures() {
     }
 }
 
-fn versions() -> Vec<PathBuf> {
-    let entries = fs::read_dir(stored()).unwrap().map(|entry| entry.unwrap().path());
-    let versions: Vec<PathBuf> = entries.filter(|path| path.is_dir()).collect();
-    assert!(!versions.is_empty());
-    versions
+fn versions_since(first: &str) -> Vec<PathBuf> {
+    let folders = fs::read_dir(stored()).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_dir());
+    assert_eq!(folders.count(), RELEASES.len(), "RELEASES must list every folder");
+    let first = RELEASES.iter().position(|release| *release == first).unwrap();
+    RELEASES[first..].iter().map(|release| stored().join(release)).collect()
+}
+
+/// Queries the types that a release had. An equal digest does not show that they are still hashed and searched alike.
+fn assert_newer_types(cluster: &Cluster, version: &PathBuf) {
+    let mut connection = cluster.connect(0);
+    let mut read = |line| ask::<Vec<String>>(&mut connection, line).unwrap();
+    if versions_since("80ee39d").contains(version) {
+        assert_eq!(read("JSON.GET document $.list"), ["[[1,2.5,null,0,1]]"]);
+    }
+    if versions_since("a5319ab").contains(version) {
+        assert_eq!(read("VSIM films VALUES 2 1 0"), ["metropolis", "alien"]);
+        assert_eq!(read("VSIM films VALUES 2 1 0 FILTER .year>1950"), ["alien"]);
+        assert_eq!(read("VSIM large:VADD VALUES 3 0 1 1 COUNT 2"), ["1:0", "1:140"]);
+        assert_eq!(read("BF.MEXISTS sparse item absent"), ["1", "0"]);
+        assert_eq!(read("BF.MEXISTS valkey item absent"), ["1", "0"]);
+        assert_eq!(read("BF.MEXISTS large:BF.ADD 0:0 1:299 absent"), ["1", "1", "0"]);
+    }
 }
 
 /// The reads start background conversions, and the node is killed while or after they run.
@@ -211,11 +245,13 @@ fn survives_finalization_and_conversion(cluster: &mut Cluster, expected: &str) {
 
 #[test]
 fn directories_of_earlier_versions_open_with_all_their_data() {
-    for version in versions() {
-        for (kept, engine, settings) in FIXTURES {
-            if kept == CRASHED && version.ends_with("0.1.0") {
-                continue;
-            }
+    for (kept, engine, settings) in FIXTURES {
+        let first = match kept {
+            CRASHED => "962ff66",
+            BYTE_MAP => "a5319ab",
+            _ => "0.1.0",
+        };
+        for version in versions_since(first) {
             let mut cluster = Cluster::prepare(&[engine], settings);
             let dir = cluster.nodes[0].dir.clone();
             fs::create_dir_all(&dir).unwrap();
@@ -227,6 +263,7 @@ fn directories_of_earlier_versions_open_with_all_their_data() {
                 let write = |line: &str| ask::<redis::Value>(&mut cluster.connect(0), line).is_ok();
                 wait_for(kept, || write("SET written yes") && write("DEL written"));
                 assert_eq!(digest(&cluster), expected, "{kept} of {} in round {round}", version.display());
+                assert_newer_types(&cluster, &version);
                 // The next round reopens what this version has written.
                 cluster.stop(0);
             }
@@ -239,8 +276,7 @@ fn directories_of_earlier_versions_open_with_all_their_data() {
 
 #[test]
 fn archived_logs_and_metric_histories_of_earlier_versions_are_read() {
-    let has_them = |version: &PathBuf| !version.ends_with("0.1.0") && !version.ends_with("962ff66");
-    for version in versions().into_iter().filter(has_them) {
+    for version in versions_since("80ee39d") {
         let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]).with_http();
         let (clocks, dir) = (ClockShim::give_all(&mut cluster), cluster.nodes[0].dir.clone());
         tar(&["xzf", version.join("member.tar.gz").to_str().unwrap()], &dir);
@@ -263,7 +299,7 @@ fn archived_logs_and_metric_histories_of_earlier_versions_are_read() {
 
 #[test]
 fn backups_of_earlier_versions_are_restored() {
-    for version in versions() {
+    for version in versions_since("0.1.0") {
         let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
         let dir = cluster.nodes[0].dir.clone();
         fs::create_dir_all(&dir).unwrap();
@@ -282,5 +318,6 @@ fn backups_of_earlier_versions_are_restored() {
         tar(&["xzf", version.join("member.tar.gz").to_str().unwrap(), "./digest"], &dir);
         cluster.launch_all();
         assert_eq!(digest(&cluster), fs::read_to_string(dir.join("digest")).unwrap());
+        assert_newer_types(&cluster, &version);
     }
 }
