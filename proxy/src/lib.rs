@@ -21,6 +21,7 @@
 //! | [`backup`] | scheduled backups, the log archive and encryption |
 //! | [`config`] | the sources of the configuration, and changing it at run time |
 //! | [`resources`] | the budgets for memory and file descriptors |
+//! | [`allocator`] | mimalloc, for every binary that runs the command line |
 //! | [`http`] | HTTP for operators, probes and Prometheus |
 //! | [`cli`] | the command line |
 //! | [`stats`] | counters, `SLOWLOG` and `MONITOR` |
@@ -31,6 +32,7 @@
 //! Nothing here knows how a write is committed: that is behind [`raft::Handle`]. Start reading at [`server::Server`],
 //! then [`connection::Connection`].
 
+mod allocator;
 pub mod audit;
 mod backup;
 mod blocked;

@@ -1,8 +1,9 @@
 //! The `raft-proxy` binary: an allocator, and the library's `cli`.
 
-mod allocator;
+/// Replies, batches and keys cause many small allocations. This saves them the detour through `malloc`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
-    allocator::configure();
     raft_proxy::cli::run_and_exit()
 }

@@ -68,6 +68,7 @@ pub fn run_and_exit() -> ! {
 }
 
 fn exit_code() -> u8 {
+    crate::allocator::configure();
     exit_quietly_on_closed_pipe();
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
