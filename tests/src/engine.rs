@@ -97,9 +97,10 @@ pub fn all() -> Vec<Engine> {
     rows
 }
 
-/// The selected engines that use a real or emulated Kiwi.
+/// The selected engines that use a real or emulated Kiwi. If there is none, the stand-in: no test passes without running.
 pub fn kiwis() -> Vec<Engine> {
-    all().into_iter().filter(|engine| engine.is_kiwi()).collect()
+    let selected: Vec<Engine> = all().into_iter().filter(|engine| engine.is_kiwi()).collect();
+    if selected.is_empty() { vec![StandIn] } else { selected }
 }
 
 /// Runs a test on every selected engine, printing its name first.

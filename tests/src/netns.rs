@@ -33,7 +33,7 @@ impl Network {
         Ok(network)
     }
 
-    /// `count` namespaces, for a test that `.config/nextest.toml` skips on machines that have none.
+    /// `count` namespaces, for a test that is marked `needs root`.
     pub fn require(count: usize) -> Self {
         Self::new(count).unwrap_or_else(|reason| panic!("this test needs network namespaces: {reason}"))
     }

@@ -349,7 +349,7 @@ fn replies_and_data_match_redis() {
 }
 
 #[test]
-#[ignore = "a tool: prints an example of every difference"]
+#[ignore = "manual: prints an example of every difference"]
 fn a_survey_of_differences() {
     let mut bench = Bench::new();
     let mut rng = SmallRng::seed_from_u64(std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap()));

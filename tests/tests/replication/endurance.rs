@@ -40,7 +40,7 @@ fn gap_after_kill(cluster: &mut Cluster, writers: &Writers, leader: usize) -> Du
 }
 
 #[test]
-#[ignore = "takes minutes; see `make stress`"]
+#[ignore = "make stress: takes minutes"]
 fn writes_resume_soon_after_a_leader_is_killed() {
     let times = number("FAILOVERS", 50);
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
@@ -116,7 +116,7 @@ impl Drop for Load {
 }
 
 #[test]
-#[ignore = "takes half an hour; see `make stress`"]
+#[ignore = "make stress: takes half an hour"]
 fn full_load_causes_no_spurious_election() {
     let minutes = number("MINUTES", 30);
     // Take snapshots frequently.

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use tests::engine::{self, Engine};
+use tests::engine::Engine;
 use tests::harness::deployment::Deployment;
 use tests::harness::failure::Failure;
 use tests::harness::ground::HostCapabilities;
@@ -67,15 +67,15 @@ fn run(engine: Engine, kinds: Vec<Kind>, time: Duration) {
 #[test]
 fn what_clients_are_told_under_single_and_paired_faults_is_consistent() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
-    let engines = engine::all();
-    if engines.contains(&Engine::Embedded) {
-        // `partial_faults` has the others.
-        let kinds = KINDS.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_self_healing()).collect();
-        run(Engine::Embedded, kinds, Duration::from_secs(90));
-    }
-    if engines.contains(&Engine::StandIn) {
-        run(Engine::StandIn, vec![Kind::KillStorage, Kind::Kill], Duration::from_secs(15));
-    }
+    // `partial_faults` has the others.
+    let kinds = KINDS.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_self_healing()).collect();
+    run(Engine::Embedded, kinds, Duration::from_secs(90));
+}
+
+#[test]
+fn what_clients_are_told_while_kiwis_are_killed_is_consistent() {
+    let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
+    run(Engine::StandIn, vec![Kind::KillStorage, Kind::Kill], Duration::from_secs(15));
 }
 
 #[test]
@@ -114,6 +114,7 @@ fn a_fault_that_does_not_last_fails_verification() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let ground = HostCapabilities::explore(dir.path()).unwrap();
+    assert!(ground.missing.is_empty(), "this test needs {:?}", ground.missing);
     let mut deployment = Deployment::start(Engine::Embedded, 3, &ground, dir.path()).unwrap();
     undo(&mut deployment, Kind::Pause, |deployment, slot| {
         deployment.signal(slot, Signal::SIGCONT).unwrap();
@@ -121,15 +122,11 @@ fn a_fault_that_does_not_last_fails_verification() {
             .until("it to go on", |d| d.sidecar(slot).is_ok_and(|process| !process.is_stopped()))
             .unwrap();
     });
-    if ground.network {
-        undo(&mut deployment, Kind::Isolate, |deployment, slot| {
-            let other = deployment.members().into_iter().find(|other| *other != slot).unwrap();
-            deployment.network.as_ref().unwrap().mend(slot, other);
-        });
-    }
-    if ground.clocks.is_some() {
-        undo(&mut deployment, Kind::Clock, |deployment, slot| {
-            deployment.slots[slot].clock.as_ref().unwrap().set_ahead(0);
-        });
-    }
+    undo(&mut deployment, Kind::Isolate, |deployment, slot| {
+        let other = deployment.members().into_iter().find(|other| *other != slot).unwrap();
+        deployment.network.as_ref().unwrap().mend(slot, other);
+    });
+    undo(&mut deployment, Kind::Clock, |deployment, slot| {
+        deployment.slots[slot].clock.as_ref().unwrap().set_ahead(0);
+    });
 }

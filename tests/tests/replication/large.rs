@@ -267,13 +267,13 @@ fn restore(engine: Engine, huge: Huge, file: &Path, content: &str, count: u64) {
 }
 
 #[test]
-#[ignore = "it takes minutes: make stress"]
+#[ignore = "make stress: takes minutes"]
 fn a_hash_of_ten_million_fields_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Hash));
 }
 
 #[test]
-#[ignore = "it takes minutes: make stress"]
+#[ignore = "make stress: takes minutes"]
 fn a_stream_of_ten_million_entries_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Stream));
 }

@@ -176,7 +176,7 @@ fn memory(pid: u32, what: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "takes gigabytes and a minute: `make stress` runs it"]
+#[ignore = "make stress: takes gigabytes and a minute"]
 fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
@@ -199,7 +199,7 @@ fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
 }
 
 #[test]
-#[ignore = "takes gigabytes and a minute: `make stress` runs it"]
+#[ignore = "make stress: takes gigabytes and a minute"]
 fn every_size_up_to_the_largest_and_a_million_arguments_succeed_in_one_term() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();

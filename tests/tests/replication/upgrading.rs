@@ -1,13 +1,15 @@
 //! Rolling upgrades and rollbacks under load.
 //!
 //! The current binary emulates the older one: with `SPEAK_CLUSTER_VERSION`, it supports only the formats up to that
-//! version.
+//! version. `make test-upgrade` also runs the binaries of earlier releases.
 
 mod diverged;
 
+use std::path::PathBuf;
+
 use redis::Value;
 use tests::ask::{ask, text_of, wait_for, words};
-use tests::cluster::Cluster;
+use tests::cluster::{Cluster, release};
 use tests::engine::{self, Engine};
 use tests::ledger::Ledgers;
 
@@ -199,18 +201,34 @@ fn write_collections(cluster: &Cluster, index: usize) {
     assert_eq!(redis::cmd("EVAL").arg(script).arg(0).query(&mut cluster.connect(index)), Ok(0));
 }
 
-/// `PREVIOUS_BIN` names the previous release's binary. Without it, the current binary emulates that release.
 #[test]
-fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
-    let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);
-    let speaks = previous.is_none().then_some(4);
+fn cluster_version_4_runs_beside_this_one_and_can_return_until_finalization() {
+    upgrade_and_roll_back(None, 4);
+}
+
+#[test]
+#[ignore = "make test-upgrade: needs an earlier release"]
+fn release_80ee39d_runs_beside_this_one_and_can_return_until_finalization() {
+    upgrade_and_roll_back(Some(release("80ee39d")), 5);
+}
+
+#[test]
+#[ignore = "make test-upgrade: needs an earlier release"]
+fn release_a5319ab_runs_beside_this_one_and_can_return_until_finalization() {
+    upgrade_and_roll_back(Some(release("a5319ab")), 6);
+}
+
+/// `previous` is a binary whose newest cluster version is `version`. Without it, the current binary emulates one.
+fn upgrade_and_roll_back(previous: Option<PathBuf>, version: u16) {
+    let speaks = previous.is_none().then_some(version);
     let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
     for node in &mut cluster.nodes {
         (node.program, node.speaks) = (previous.clone(), speaks);
     }
     cluster.launch_all();
     cluster.wait_for_newest_version();
-    let has_version_5 = versions(&cluster, 0) == Some((5, 5));
+    assert_eq!(versions(&cluster, 0), Some((version, version)));
+    let has_version_5 = version >= 5;
     let writers = Ledgers::start(6, &cluster.ports());
     // Returns the number of subscribers that a script sees. All nodes must store the same.
     let run_script = |cluster: &Cluster, index: usize| {
@@ -232,7 +250,10 @@ fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization()
         writers.wait_for(200);
         assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [u64::from(has_version_5); 3]);
         write_collections(&cluster, index);
-        assert!(ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild").is_err());
+        assert_eq!(
+            ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild").is_ok(),
+            version >= 6
+        );
         assert_eq!(
             ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +sentinel|masters").is_ok(),
             has_version_5

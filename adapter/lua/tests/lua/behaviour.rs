@@ -356,7 +356,7 @@ fn sources_that_would_take_long_to_compile_are_refused() {
 
 /// A benchmark: prints the time per call.
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "manual: a measurement"]
 fn time_of_a_small_script() {
     let limiter = "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], ARGV[1]) end \
         if tonumber(ARGV[2]) < 5 then return 0 end return 1";

@@ -126,13 +126,13 @@ fn applications_that_find_a_node_survive_every_fault() {
 }
 
 #[test]
-#[ignore = "takes minutes: make failover"]
+#[ignore = "make failover: takes minutes"]
 fn applications_on_a_surviving_node_see_no_error_in_many_leader_kills() {
     run(&["URL"], &[Fault::Kill], super::rounds("FAULTS", 200));
 }
 
 #[test]
-#[ignore = "takes minutes: make failover"]
+#[ignore = "make failover: takes minutes"]
 fn sentinel_clients_follow_many_leader_kills() {
     run(&["Sentinel"], &[Fault::Kill], super::rounds("FAULTS", 200));
 }

@@ -88,7 +88,7 @@ fn in_script(client: &mut Client, line: &str) -> String {
     super::text(&send(client, &[vec![b"EVAL".to_vec(), script.into(), b"0".to_vec()], words(line)].concat()))
 }
 
-/// `PREVIOUS_BIN` names the binary of the previous release. Without it, the current binary is capped at version 4.
+/// `PREVIOUS_BIN` names the binary of release 962ff66. Without it, the current binary is capped at version 4.
 #[test]
 fn a_mixed_cluster_agrees_until_it_is_finalized() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);

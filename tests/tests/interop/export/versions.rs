@@ -115,7 +115,7 @@ fn a_later_server_reads_the_format_of_redis_6() {
 }
 
 #[test]
-#[ignore = "`make test-versions` installs the servers"]
+#[ignore = "make test-versions: needs conda"]
 fn every_minor_version_reads_every_value() {
     let servers = std::env::var("SERVERS").expect("SERVERS lists prefixes such as /opt/redis-8.6");
     check(&Flavor::Redis7.program("redis-server"), "redis-7.0", &[]);

@@ -72,7 +72,7 @@ fn measure(keys: usize, load: impl FnOnce(u16) -> Command) -> (f64, f64) {
 }
 
 #[test]
-#[ignore = "a benchmark"]
+#[ignore = "manual: a benchmark"]
 fn import_against_pipe() {
     let smaller = std::env::var("IMPORT_KEYS").map_or(200_000, |keys| keys.parse().unwrap());
     println!(

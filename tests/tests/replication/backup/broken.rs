@@ -1,5 +1,7 @@
 //! Backups that are corrupt, encrypted, interrupted, or too large for the disk.
 
+use tests::harness::ground::Disk;
+
 use super::*;
 
 #[test]
@@ -107,26 +109,8 @@ fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
     }
 }
 
-/// A small tmpfs, unmounted on drop.
-struct Tmpfs(PathBuf);
-
-impl Tmpfs {
-    fn mount(at: &Path, size: &str) -> Option<Self> {
-        fs::create_dir_all(at).unwrap();
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", size, "tmpfs"]).arg(at).status();
-        mounted.is_ok_and(|status| status.success()).then(|| Self(at.to_owned()))
-    }
-}
-
-impl Drop for Tmpfs {
-    fn drop(&mut self) {
-        let unmounted = Command::new("umount").arg(&self.0).status();
-        assert!(unmounted.unwrap().success());
-    }
-}
-
 #[test]
-fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
+fn an_interrupted_backup_leaves_nothing() {
     let cluster = Cluster::start(&[Engine::Embedded]);
     fill_with_noise(&mut cluster.connect(0), 24);
     let dir = cluster.dir().join("backups");
@@ -157,24 +141,26 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
     let refused = backup_command(&cluster, 0, &file).output().unwrap();
     assert!(stderr_of(&refused).contains("already exists; --force replaces it"), "{}", stderr_of(&refused));
     assert_eq!(fs::read(&file).unwrap(), b"precious");
-    // A full disk, with --force: the old file stays.
-    let at = cluster.dir().join("small");
-    match Tmpfs::mount(&at, "size=4m") {
-        None => println!("no mount here: a full disk is not tried"),
-        Some(_mounted) => {
-            let file = at.join("backup");
-            fs::write(&file, "precious").unwrap();
-            let full = backup_command(&cluster, 0, &file).arg("--force").output().unwrap();
-            assert!(
-                !full.status.success() && stderr_of(&full).contains("No space left"),
-                "{}",
-                stderr_of(&full)
-            );
-            assert_eq!(names(&at), ["backup"]);
-            assert_eq!(fs::read(&file).unwrap(), b"precious");
-        }
-    }
     // The node still works, and --force replaces the file.
     said(&backup_command(&cluster, 0, &file).arg("--force").output().unwrap());
+    assert_eq!(said(&inspect(&file))["keys"], 24);
+}
+
+#[test]
+#[ignore = "make test-all: needs root"]
+fn a_backup_that_finds_the_disk_full_keeps_the_old_file() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
+    fill_with_noise(&mut cluster.connect(0), 24);
+    let dir = cluster.dir().join("small");
+    let _disk = Disk::mount(&dir, "4m").unwrap();
+    let file = dir.join("backup");
+    fs::write(&file, "precious").unwrap();
+    let full = backup_command(&cluster, 0, &file).arg("--force").output().unwrap();
+    assert!(!full.status.success() && stderr_of(&full).contains("No space left"), "{}", stderr_of(&full));
+    assert_eq!(names(&dir), ["backup"]);
+    assert_eq!(fs::read(&file).unwrap(), b"precious");
+    // The node still works.
+    let file = cluster.dir().join("backup");
+    backup(&cluster, 0, &file);
     assert_eq!(said(&inspect(&file))["keys"], 24);
 }

@@ -5,7 +5,7 @@
 use std::thread;
 
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, divergence_in};
+use tests::cluster::{Cluster, divergence_in, release};
 use tests::differential::mirror::pipeline;
 use tests::differential::template::expand;
 use tests::engine::Engine;
@@ -64,17 +64,13 @@ fn has_saved_content(cluster: &Cluster, node: usize) -> bool {
     files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("diverged-"))
 }
 
-/// `PREVIOUS_BIN` names the binary of release 80ee39d. The current binary cannot emulate its bug.
 #[test]
-fn replicas_that_diverged_in_the_previous_release_converge_after_the_upgrade() {
-    let Some(previous) = std::env::var_os("PREVIOUS_BIN") else {
-        println!("skipped: PREVIOUS_BIN is not set");
-        return;
-    };
+#[ignore = "make test-upgrade: needs an earlier release"]
+fn replicas_that_diverged_in_release_80ee39d_converge_after_the_upgrade() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[("raft.request_timeout", "30s")]);
     cluster.may_diverge = true;
     for node in &mut cluster.nodes {
-        node.program = Some(previous.clone().into());
+        node.program = Some(release("80ee39d"));
     }
     cluster.launch_all();
     cluster.wait_for_newest_version();

@@ -171,7 +171,7 @@ fn the_delivery_count_saturates() {
 }
 
 #[test]
-#[ignore = "needs several GiB of memory"]
+#[ignore = "manual: needs several GiB of memory"]
 fn an_entry_holds_up_to_one_gibibyte() {
     let half = vec![0; 1 << 29];
     let is_added = |size: u64| {

@@ -21,7 +21,7 @@ fn running() -> u64 {
 }
 
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "manual: a measurement"]
 fn sets_and_gets_of_100_bytes_on_100_000_random_keys() {
     let dir = tempfile::tempdir().unwrap();
     let setup = Setup { storage: conf::Storage::default(), log: Log::Off, dirty_log: false };

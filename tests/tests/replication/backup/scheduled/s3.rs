@@ -129,7 +129,7 @@ impl Drop for Seaweed {
 }
 
 #[test]
-#[ignore = "needs SeaweedFS: make test-s3"]
+#[ignore = "make test-s3: needs SeaweedFS"]
 fn a_flushall_is_undone_from_seaweedfs() {
     let seaweed = Seaweed::start();
     super::drill::undo_flushall(&bucket(seaweed.port), Embedded);
@@ -138,7 +138,7 @@ fn a_flushall_is_undone_from_seaweedfs() {
 }
 
 #[test]
-#[ignore = "needs SeaweedFS: make test-s3"]
+#[ignore = "make test-s3: needs SeaweedFS"]
 fn large_encrypted_backups_in_seaweedfs_survive_a_hang_and_expire() {
     let seaweed = Seaweed::start();
     let archive = bucket(seaweed.port).encrypted("passphrase");
