@@ -2,14 +2,24 @@
 #
 # Everything is built into one directory outside the checkout. Set CARGO_TARGET_DIR to put it elsewhere.
 
-export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
+override export CARGO_TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),$(HOME)/.cache/kiwi-raft/target))
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
 CONSOLE_ENV ?= $(HOME)/.cache/kiwi-raft/console
 
-# `make build` and the tests use the same settings, so that they share the compiled dependencies.
+export PATH := $(PATH):$(HOME)/.cache/kiwi-raft/nextest/bin
+
 CARGO = scripts/test-env cargo
-RUN_TESTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/test-env scripts/run-tests
+PHASE = scripts/phase
+SUBMAKE = $(MAKE) --no-print-directory
+REPORTS = $(CARGO_TARGET_DIR)/reports
+CLIENTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules
+
+# Optimized, with assertions: for load, timing and simulation.
+CARGO_OPTIMIZED = scripts/cargo-optimized
+OPTIMIZED_DIR = $(CARGO_TARGET_DIR)/optimized/debug
+RUN_TIERS = env $(CLIENTS) BIN_DIR=$(OPTIMIZED_DIR) scripts/test-env scripts/tiers.py run
+RUN_TESTS = $(RUN_TIERS) test,test-all
 
 PREFIX ?= /usr/local
 DIST ?= dist
@@ -23,33 +33,45 @@ FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest js
 .PHONY: help demo build test unit lint failover stress proof prove fuzz bench deny python node deps-build deps-test deps-bench
 
 help:
-	@echo 'make demo    a cluster of three nodes on this machine (DEMO="--nodes 5 --port 7000";'
-	@echo '             on Kiwis: DEMO="--backend kiwi --kiwi-bin PATH")'
-	@echo 'make test    format, lints, documentation, all tests'
-	@echo 'make test-commands  only the unit tests of the commands (TESTS=zset)'
-	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
-	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
-	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
-	@echo 'make test-kiwi  imports, exports, backups and an hour of faults on a real Kiwi (KIWI_BIN=PATH)'
-	@echo 'make drill-kiwi  a Kiwi of 1 GB becomes a cluster, and a lone Kiwi again (KIWI_BIN=PATH DRILL_MB=1000)'
-	@echo 'make test-versions  exports and replicas for each minor version of Redis and Valkey (needs micromamba)'
-	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
-	@echo 'make prove   full disks, power loss, overload, unequal replicas, then an hour of histories under faults (PROVE="--help")'
-	@echo 'make stress  huge collections and values, failover times, and half an hour of full load'
-	@echo 'make simulate  a simulated cluster under faults, one run for each seed (SEEDS=1000 SIMULATE="--help")'
-	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
-	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
-	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
-	@echo 'make build   the binary: $$CARGO_TARGET_DIR/release/raft-proxy'
-	@echo 'make install  the binary, man pages, completions and a systemd unit (PREFIX=~/.local, ROCKSDB=bundled)'
-	@echo 'make dist    a tarball, a Debian package, a wheel and an OCI image in dist/; `make dist-test` tests them'
-	@echo 'make deny    licences and advisories of the dependencies (needs cargo-deny)'
+	@echo 'Everyday'
+	@echo '  make demo           Starts three nodes on this machine. DEMO="--nodes 5" or DEMO="--backend kiwi --kiwi-bin PATH".'
+	@echo '  make t              Builds and runs one test target: P=raft T=lease, or P=tests::replication T=stored.'
+	@echo '  make test           Runs the crate tests and the ordinary process tests.'
+	@echo '  make test-all       Also runs the linters and the slow tests. Needs conda; some tests need root.'
+	@echo '  make unit           Runs the tests that match TESTS=PATTERN, on optimized servers. Needs conda.'
+	@echo '  make lint           Checks formatting, lints, API documentation and links.'
+	@echo 'Build'
+	@echo '  make build          Builds $$CARGO_TARGET_DIR/release/raft-proxy.'
+	@echo '  make install        Installs the binary, man pages, completions and a systemd unit. PREFIX=~/.local.'
+	@echo '  make dist           Builds a tarball, a Debian package, a wheel and an OCI image in dist/.'
+	@echo 'Longer checks'
+	@echo '  make test-upgrade   Builds earlier releases, upgrades from them and rolls back.'
+	@echo '  make test-plugin    Builds and tests the example storage outside the workspace.'
+	@echo '  make test-console   Tests the web console in Chromium. SCREENSHOTS=DIR.'
+	@echo '  make test-kiwi      Tests imports, exports, backups and faults on a real Kiwi. Needs KIWI_BIN=PATH and conda.'
+	@echo '  make test-versions  Exports to each minor version of Redis and Valkey. Needs conda.'
+	@echo '  make test-s3        Tests scheduled backups against SeaweedFS. Needs conda.'
+	@echo '  make dist-test      Installs and runs each package. Needs root.'
+	@echo '  make kubernetes     Tests the Helm chart and the Compose example. Needs root and conda.'
+	@echo '  make failover       Runs client libraries through 200 leader kills and other faults. Needs root.'
+	@echo '  make drill          Migrates a Redis in and out under load. DRILL_MB=2048. Needs conda.'
+	@echo '  make drill-kiwi     Turns a Kiwi into a cluster and back. DRILL_MB=1000. Needs KIWI_BIN=PATH.'
+	@echo '  make prove          Checks client histories during an hour of faults. PROVE=--help. Needs conda.'
+	@echo '  make stress         Tests huge values, failover times and half an hour of full load.'
+	@echo '  make simulate       Simulates a cluster under faults. SEEDS=1000, SIMULATE=--help.'
+	@echo '  make fuzz           Fuzzes each parser of untrusted input for FUZZ=60 seconds.'
+	@echo '  make bench          Measures speed beside Redis, etcd and Kiwi. BENCH=--help. Needs conda.'
+	@echo '  make deny           Checks the licences and advisories of dependencies. Needs cargo-deny.'
 
 deps-build:
 	@scripts/install-deps.sh build
 
 deps-test:
 	@scripts/install-deps.sh test
+
+.PHONY: deps-test-all
+deps-test-all:
+	@scripts/install-deps.sh test-all
 
 deps-bench:
 	@scripts/install-deps.sh bench
@@ -62,7 +84,6 @@ prepare:
 	@scripts/test-env sh -c 'echo "RocksDB: $${ROCKSDB_LIB_DIR:-bundled}"'
 	@echo '==> Step 3 of 3: compiling raft-proxy'
 
-# `--workspace` gives the dependencies the same features as in the tests.
 build: prepare
 	$(CARGO) build --release --locked --workspace --bin raft-proxy
 
@@ -72,10 +93,11 @@ OPTIMIZED = $(CARGO_TARGET_DIR)/dist/raft-proxy
 build-dist: deps-build
 	scripts/with-rocksdb cargo build --profile dist --locked --package raft-proxy
 
+# `--workspace` gives the dependencies the same features as in the tests, so that they share the build.
 demo: prepare
-	$(CARGO) build --profile bench --config .cargo/demo.toml --locked --workspace --bin raft-proxy
+	$(CARGO) build --locked --workspace --bin raft-proxy
 	@echo '==> Starting the cluster. This build is not optimized: use `make install` to measure speed.'
-	@$(CARGO_TARGET_DIR)/release/raft-proxy demo $(DEMO)
+	@$(CARGO_TARGET_DIR)/debug/raft-proxy demo $(DEMO)
 
 # With BINARY=PATH, these take that binary instead of building one.
 .PHONY: install uninstall dist dist-test lint-packaging
@@ -101,19 +123,21 @@ dist-test: dist
 
 lint: lint-packaging
 lint-packaging: python
-	shellcheck scripts/with-rocksdb packaging/debian/postinst packaging/debian/prerm packaging/debian/postrm
+	shellcheck packaging/debian/postinst packaging/debian/prerm packaging/debian/postrm
 	$(PYTHON_ENV)/bin/ruff check --no-cache packaging
 	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null packaging
 
 # What the tours and the programs of tests/apps import. Made anew when the list there is not what was installed.
-python: deps-test
+python: deps-test-all
 	@cmp -s tests/apps/requirements.txt $(PYTHON_ENV)/installed.txt || { \
+	  echo 'Installing tests/apps/requirements.txt into $(PYTHON_ENV)' && \
 	  python3 -m venv --clear $(PYTHON_ENV) && \
 	  $(PYTHON_ENV)/bin/pip install --quiet --requirement tests/apps/requirements.txt && \
 	  cp tests/apps/requirements.txt $(PYTHON_ENV)/installed.txt; }
 
-node: deps-test
+node: deps-test-all
 	@cmp -s tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json || { \
+	  echo 'Installing tests/apps/package.json into $(NODE_ENV_DIR)' && \
 	  mkdir -p $(NODE_ENV_DIR) && rm -f $(NODE_ENV_DIR)/installed.json && \
 	  cp tests/apps/package.json tests/apps/package-lock.json $(NODE_ENV_DIR) && \
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
@@ -121,13 +145,14 @@ node: deps-test
 
 # The Redis 8 and Valkey 9 that the tests start.
 .PHONY: servers
-servers: deps-test
+servers:
 	@scripts/install-servers
 
 .PHONY: console-tools lint-console test-console
 
-console-tools: deps-test
+console-tools: deps-test-all
 	@cmp -s tests/console/package-lock.json $(CONSOLE_ENV)/installed.json || { \
+	  echo 'Installing tests/console/package.json into $(CONSOLE_ENV)' && \
 	  mkdir -p $(CONSOLE_ENV) && rm -f $(CONSOLE_ENV)/installed.json && \
 	  cp tests/console/package.json tests/console/package-lock.json $(CONSOLE_ENV) && \
 	  npm ci --prefix $(CONSOLE_ENV) --loglevel=error --ignore-scripts --no-audit --no-fund && \
@@ -146,122 +171,160 @@ lint-console: console-tools
 
 test-console: console-tools
 	@scripts/install-deps.sh console
-	$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
-	BIN_DIR=$(CARGO_TARGET_DIR)/release node --test tests/console/browser.test.mjs
+	$(CARGO_OPTIMIZED) build --locked --workspace --bin raft-proxy --bin kiwi-stand-in
+	BIN_DIR=$(OPTIMIZED_DIR) node --test tests/console/browser.test.mjs
 
 lint: python node
 	cargo fmt --all --check
-	shellcheck scripts/check-walkthroughs scripts/install-servers scripts/run-tests scripts/test-env
+	shellcheck .ci/run $(filter-out %.py %.sh,$(wildcard scripts/*))
+	$(PYTHON_ENV)/bin/ruff check --no-cache scripts
+	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null scripts
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
 	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/apps/sentinel tests/tests/interop/commands tests/tests/interop/vector_sets tests/apps/redis_py_json.py
 	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues sentinel node_redis_json.cjs
 	rubocop --lint --disable-pending-cops --cache false tests/apps/queues tests/apps/sentinel
 	php --syntax-check tests/apps/sentinel/replica.php
-	$(CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings
-	RUSTDOCFLAGS='--deny warnings' $(CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
+	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
+	RUSTDOCFLAGS='--deny warnings' $(CARGO) doc --locked --workspace --no-deps --document-private-items
 
-# The tests start the product's own binary, with its assertions and openraft's on. `make build` replaces it again.
-unit: python node servers
-	$(RUN_TESTS) $(TESTS)
-	$(CARGO) test --profile bench --locked --workspace --doc
+.PHONY: t test-commands test-all test-rest optimized
 
-# The unit tests of the commands alone. They need neither RocksDB nor Raft, and use the incremental `dev` profile.
-.PHONY: test-commands
+t: deps-test
+	@$(CLIENTS) scripts/test-env scripts/test-target "$(P)" $(T)
+
 test-commands: deps-test
-	$(CARGO) nextest run --locked --package adapter-commands $(TESTS)
+	@scripts/test-env scripts/test-target adapter-commands $(TESTS)
 
-# The walk-throughs use the binary that `unit` has built.
-test: lint unit
-	scripts/check-walkthroughs $(CARGO_TARGET_DIR)/release/raft-proxy
+test test-rest: export PHASE_LOG = $(REPORTS)/phases
+test:
+	@rm -rf $(REPORTS) && mkdir -p $(REPORTS)
+	@$(PHASE) 'set up' scripts/install-deps.sh test
+	@$(PHASE) 'compile' $(CARGO) test --locked --workspace --no-run
+	@TEST_LOG=$(REPORTS)/test $(PHASE) 'tests' scripts/test-env scripts/run-tests --workspace $(TESTS)
+	@$(PHASE) 'doctests' $(CARGO) test --locked --workspace --doc --quiet
+	@echo 'Time by phase:' && cat $(PHASE_LOG)
 
-# The long form of what `make test` runs once. It needs root, for network namespaces.
+test-all: servers test
+	@$(SUBMAKE) test-rest
+
+# What `test-all` adds. Its last step also reads the report of `make test`.
+test-rest:
+	@mkdir -p $(REPORTS)
+	@$(PHASE) 'set up clients and linters' $(SUBMAKE) servers python node console-tools
+	@$(PHASE) 'linters' $(SUBMAKE) lint
+	@$(PHASE) 'compile optimized servers' $(SUBMAKE) optimized
+	@TEST_LOG=$(REPORTS)/test-all $(PHASE) 'remaining tests' $(RUN_TIERS) test-all
+	@$(PHASE) 'walk-throughs' scripts/check-walkthroughs $(OPTIMIZED_DIR)/raft-proxy
+	@echo 'Time by phase:' && cat $(PHASE_LOG)
+	@scripts/test-env scripts/tiers.py check $(REPORTS)/test $(REPORTS)/test-all
+
+optimized: deps-build
+	$(CARGO_OPTIMIZED) build --locked --workspace $(addprefix --bin ,raft-proxy raft-proxy-redb counted-proxy kiwi-stand-in simulate)
+
+unit: servers python node optimized
+	$(RUN_TESTS) $(TESTS)
+
+# The previous release, and 80ee39d, whose replicas can diverge.
+.PHONY: test-upgrade test-plugin
+RELEASES = a5319ab 80ee39d
+export RELEASES_DIR ?= $(HOME)/.cache/kiwi-raft/releases
+test-upgrade: deps-test
+	@for commit in $(RELEASES); do \
+	  [ -d $(RELEASES_DIR)/$$commit ] || $(PHASE) "compile $$commit" scripts/build-release $$commit $(RELEASES_DIR) || exit 1; \
+	done
+	scripts/test-env scripts/tiers.py run test-upgrade --test-threads 1 $(TESTS)
+
+test-plugin: deps-build
+	scripts/check-plugin
+
+# The long form of what `make test-all` runs once. It needs root, for network namespaces.
 failover: export ROUNDS ?= 5
 failover: export FAULTS ?= 200
 failover: export JOB_RATE ?= 5
 failover: export ENGINES ?= embedded
-failover: python node
+failover: python node optimized
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
 
-# The long form of the migration that `make test` runs with 300 kB. It needs three times its size in memory.
+# The long form of the migration that `make test-all` runs with 300 kB. It needs three times its size in memory.
 # It bounds the pause of writes, so the nodes run the release build.
 .PHONY: drill
 drill: export DRILL_MB ?= 2048
 drill: export DRILL_MAX_PAUSE_MS ?= 2000
 drill: export ENGINES ?= embedded
 drill: build servers
-	@cp $(CARGO_TARGET_DIR)/release/raft-proxy $(CARGO_TARGET_DIR)/drill-raft-proxy
-	$(CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
-	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
+	BIN_DIR=$(OPTIMIZED_DIR) RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/release/raft-proxy \
+	  $(CARGO_OPTIMIZED) test --locked --workspace --test interop -- --include-ignored --nocapture follow::drill::
 
-# Exports to, and replicates into, Debian's Redis and each other minor version on conda-forge. It needs micromamba.
+# Exports to, and replicates into, Debian's Redis and each other minor version on conda-forge. It needs conda.
 VERSIONS ?= redis-6.2 redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1
 VERSIONS_DIR ?= $(HOME)/.cache/kiwi-raft/versions
 .PHONY: test-versions
-test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test
+test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test-all optimized
 	SERVERS='$^' $(RUN_TESTS) --run-ignored all export::versions::
 
 $(VERSIONS_DIR)/%:
-	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst -,-server=,$*)
+	scripts/conda-install $@ $(subst -,-server=,$*)
 
 # Moving, backing up and evicting data on the real Kiwi that KIWI_BIN names, and then an hour of faults.
 .PHONY: test-kiwi drill-kiwi
 test-kiwi drill-kiwi: export ENGINES = kiwi
 test-kiwi drill-kiwi: export KIWI_BIN := $(abspath $(KIWI_BIN))
 REQUIRE_KIWI = @[ -x "$$KIWI_BIN" ] || { echo 'Set KIWI_BIN to the path of a Kiwi binary.' >&2; exit 2; }
-test-kiwi: python node servers
+test-kiwi: python node servers optimized
 	$(REQUIRE_KIWI)
 	$(RUN_TESTS) -E 'package(tests) & test(/^(adopt|backup|eviction|export|follow|import|json|kiwi|vector_sets)::/)'
 	$(MAKE) prove PROVE='--engine kiwi $(PROVE)'
 
 # Prints the times and the disk use of adoption, a rebuild and detaching.
 drill-kiwi: export DRILL_MB ?= 1000
-drill-kiwi: deps-test
+drill-kiwi: deps-test-all optimized
 	$(REQUIRE_KIWI)
 	TEST_PROFILE=prove $(RUN_TESTS) --no-capture kiwi::drill::
 
-# Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
+# Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs conda.
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
 .PHONY: test-s3
 test-s3: export WEED = $(SEAWEEDFS)/bin/weed
-test-s3: deps-test
-	@[ -x $(WEED) ] || micromamba create --yes --quiet --prefix $(SEAWEEDFS) --channel conda-forge seaweedfs
+test-s3: deps-test-all optimized
+	@[ -x $(WEED) ] || scripts/conda-install $(SEAWEEDFS) seaweedfs
 	$(RUN_TESTS) --run-ignored all -E 'test(/^backup::scheduled::s3::/)'
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
-stress: deps-test
-	$(CARGO) test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
-	  large:: large_values:: endurance:: hung_leader::
+stress: deps-test-all optimized
+	names=$$(scripts/test-env scripts/tiers.py list stress) && BIN_DIR=$(OPTIMIZED_DIR) \
+	  $(CARGO_OPTIMIZED) test --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 --exact $$names
 
 # The name in release 0.2.0.
 proof: stress
 
-# Leaves seed, journal, histories and logs in a directory, and says how to run it again. As root it can do more.
+# Leaves seed, journal, histories and logs in a directory, and says how to run it again.
+# Network, disk and clock faults need root.
 # Without PROVE, the long forms of four tests come first, for PROVE_SECONDS each.
-prove: $(if $(PROVE),,prove-faults) deps-test
-	$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin raft-proxy-redb --bin kiwi-stand-in --bin prove
-	$(CARGO_TARGET_DIR)/release/prove $(PROVE)
+prove: $(if $(PROVE),,prove-faults) deps-test-all
+	$(CARGO_OPTIMIZED) build --locked --workspace --bin raft-proxy --bin raft-proxy-redb --bin kiwi-stand-in --bin prove
+	$(OPTIMIZED_DIR)/prove $(PROVE)
 
 .PHONY: prove-faults
 prove-faults: export PROVE_SECONDS ?= 300
-prove-faults: servers
+prove-faults: servers deps-test-all optimized
 	TEST_PROFILE=prove $(RUN_TESTS) --test-threads 1 -E 'binary(replication) & test(/^(partial_faults::full_disk|power|overload|unequal)::/)'
 
 # Prints the command that replays each seed that fails.
 .PHONY: simulate
-simulate: deps-test
-	$(CARGO) build --profile bench --locked --workspace --bin simulate
-	$(CARGO_TARGET_DIR)/release/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(SIMULATE)
+simulate: deps-build
+	$(CARGO_OPTIMIZED) build --locked --workspace --bin simulate
+	$(OPTIMIZED_DIR)/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(SIMULATE)
 
 # The crates of this repository are compiled once more, with counters; RocksDB is not. What was found is in the directory
 # that is named, for FUZZ seconds for each target, and is there the next time.
 fuzz: deps-build
-	cargo build --profile bench --locked --package fuzz --bin fuzz-seeds
-	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/scripts/fuzz-rustc cargo build --profile bench --locked --package fuzz \
+	$(CARGO_OPTIMIZED) build --locked --package fuzz --bin fuzz-seeds
+	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/scripts/fuzz-rustc $(CARGO_OPTIMIZED) build --locked --package fuzz \
 	  --features fuzzer $(foreach target,$(FUZZ_TARGETS),--bin fuzz-$(target))
 	@for target in $(FUZZ_TARGETS); do \
 	  corpus=$(CARGO_TARGET_DIR)/fuzz/$$target; \
-	  $(CARGO_TARGET_DIR)/release/fuzz-seeds $$target $$corpus && echo "$$target: $$corpus" && \
-	  $(CARGO_TARGET_DIR)/release/fuzz-$$target -max_total_time=$(FUZZ) -rss_limit_mb=2048 -artifact_prefix=$$corpus- $$corpus \
+	  $(OPTIMIZED_DIR)/fuzz-seeds $$target $$corpus && echo "$$target: $$corpus" && \
+	  $(OPTIMIZED_DIR)/fuzz-$$target -max_total_time=$(FUZZ) -rss_limit_mb=2048 -artifact_prefix=$$corpus- $$corpus \
 	    || exit 1; \
 	done
 
@@ -280,12 +343,12 @@ bench: build-dist deps-bench node servers
 KUBERNETES_TOOLS ?= $(HOME)/.cache/kiwi-raft/kubernetes
 kubernetes:
 	@scripts/install-deps.sh kubernetes
-	@[ -x $(KUBERNETES_TOOLS)/bin/helm ] || micromamba create --yes --quiet --prefix $(KUBERNETES_TOOLS) \
-	  --override-channels --channel conda-forge kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose
-	$(if $(RAFT_PROXY_BIN),,$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in)
+	@[ -x $(KUBERNETES_TOOLS)/bin/helm ] || scripts/conda-install $(KUBERNETES_TOOLS) \
+	  kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose
+	$(if $(RAFT_PROXY_BIN),,$(CARGO_OPTIMIZED) build --locked --workspace --bin raft-proxy --bin kiwi-stand-in)
 	$(if $(filter 0,$(shell id -u)),,sudo) env TOOLS=$(KUBERNETES_TOOLS)/bin \
-	  RAFT_PROXY_BIN=$(or $(RAFT_PROXY_BIN),$(CARGO_TARGET_DIR)/release/raft-proxy) \
-	  KIWI_BIN=$(or $(KIWI_BIN),$(CARGO_TARGET_DIR)/release/kiwi-stand-in) tests/kubernetes/run $(TESTS)
+	  RAFT_PROXY_BIN=$(or $(RAFT_PROXY_BIN),$(OPTIMIZED_DIR)/raft-proxy) \
+	  KIWI_BIN=$(or $(KIWI_BIN),$(OPTIMIZED_DIR)/kiwi-stand-in) tests/kubernetes/run $(TESTS)
 
 lint: lint-kubernetes
 lint-kubernetes: python

@@ -2,8 +2,9 @@
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
-#   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, openssl, dnsmasq, ip and tc, Python, Node with npm,
-#                            HAProxy, Sidekiq, Prometheus; the linters; cargo-nextest
+#   install-deps.sh test     also redis-server, redis-cli and cargo-nextest
+#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, Sidekiq, Predis,
+#                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 #   install-deps.sh install, dist, dist-test    what the make target of that name needs, apart from the build
 #   install-deps.sh console  Chromium, for the console's test
@@ -12,11 +13,18 @@ set -euo pipefail
 
 what=${1:-build}
 packages=()
+# An ordinary user's PATH lacks ldconfig and tc.
+PATH=$PATH:/usr/sbin:/sbin
 
 need_command() { command -v "$1" >/dev/null 2>&1 || packages+=("$2"); }
 
+need_redis() {
+    need_command redis-server redis-server
+    need_command redis-cli redis-tools
+}
+
 need_libclang() {
-    ldconfig -p | grep -q 'libclang[-.0-9]*\.so' && return
+    ldconfig -p | grep 'libclang[-.0-9]*\.so' >/dev/null && return
     compgen -G '/usr/lib/llvm-*/lib/libclang[-.][s0-9]*' >/dev/null && return
     packages+=(libclang-dev)
 }
@@ -44,9 +52,9 @@ case $what in
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         ;;
     console) need_command chromium chromium ;;
-    test | bench)
-        need_command redis-server redis-server
-        need_command redis-cli redis-tools
+    test) need_redis ;;
+    test-all | bench)
+        need_redis
         need_command tc iproute2
         need_command curl curl
         need_command bzip2 bzip2
@@ -83,8 +91,13 @@ command -v cargo >/dev/null 2>&1 || {
     echo "install-deps.sh: no cargo; install a Rust toolchain first (https://rustup.rs)" >&2
     exit 1
 }
-if [ "$what" = test ] && ! cargo nextest --version >/dev/null 2>&1; then
-    cargo install --locked cargo-nextest
+if [[ $what = test* ]] && ! cargo nextest --version >/dev/null 2>&1; then
+    # The Makefile puts this directory on the PATH.
+    prefix=$HOME/.cache/kiwi-raft/nextest
+    "$(dirname "$0")/conda-install" "$prefix" cargo-nextest || {
+        echo "Compiling cargo-nextest into $prefix" >&2
+        CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --debug --root "$prefix" cargo-nextest@0.9.143
+    }
 fi
 [ ${#packages[@]} -eq 0 ] && exit 0
 
@@ -92,6 +105,6 @@ sudo=()
 if [ "$(id -u)" -ne 0 ]; then
     sudo=(sudo)
 fi
-echo "Installing ${packages[*]}" >&2
+echo "Installing with apt-get: ${packages[*]}" >&2
 "${sudo[@]}" apt-get update -qq
 "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${packages[@]}"
