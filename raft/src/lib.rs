@@ -15,7 +15,8 @@
 //! | [`log_store`] | the Raft log: group fsync and a cache of recent entries |
 //! | [`state_machine`] | applies committed entries to an [`adapter::Adapter`]; snapshots |
 //! | [`apply`] | state shared with the task that applies batches |
-//! | [`integrity`] | compares replicas, and replaces a corrupt or diverged storage |
+//! | [`integrity`] | compares replicas, and quarantines a corrupt or diverged storage |
+//! | [`repair`] | the remedy for each kind of lost, outdated, corrupt or diverged data |
 //! | [`disk_space`] | the reserve for a full disk |
 //! | [`data_dir`] | a data directory's identity, restore and recovery |
 //! | [`backup`] | snapshots as backups |
@@ -57,6 +58,7 @@ pub mod network;
 pub mod node;
 mod proposer;
 mod read;
+mod repair;
 mod report;
 mod server;
 #[cfg(test)]

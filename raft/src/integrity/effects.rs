@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::election::majority::is_quorum;
 use crate::network::wire;
-use crate::node::divergence::Verdict;
+use crate::repair::divergence::Verdict;
 use crate::types::NodeId;
 
 /// The entries whose hashes are remembered. With the sum before them, they fill 1 MiB.

@@ -1,4 +1,5 @@
-//! Compares replicas, and replaces a corrupt or diverged storage. The tasks that drive this belong to a member.
+//! Compares replicas, and quarantines a corrupt or diverged storage until [`crate::repair`] has rebuilt it. The tasks
+//! that drive this belong to a member.
 //!
 //! | Module | Purpose |
 //! |---|---|

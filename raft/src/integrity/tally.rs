@@ -6,7 +6,7 @@ use adapter::snapshot::{KeyDigest, SliceStart};
 use serde::{Deserialize, Serialize};
 
 use crate::election::majority::is_quorum;
-use crate::node::divergence::Verdict;
+use crate::repair::divergence::Verdict;
 use crate::types::NodeId;
 
 /// The most keys that are named.

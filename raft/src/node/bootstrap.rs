@@ -70,7 +70,7 @@ pub(super) enum Admission {
 
 /// A member's response to an introduction request.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Nothing,
     /// The member is still opening its data.
     Starting,
@@ -79,7 +79,7 @@ pub(super) enum Answer {
 }
 
 impl Answer {
-    pub(super) fn given(&self) -> Option<&Introduction> {
+    pub(crate) fn given(&self) -> Option<&Introduction> {
         match self {
             Self::Given(said) => Some(said),
             _ => None,
@@ -88,7 +88,7 @@ impl Answer {
 }
 
 /// The responses by member.
-pub(super) type Answers = BTreeMap<NodeId, Answer>;
+pub(crate) type Answers = BTreeMap<NodeId, Answer>;
 
 impl AdmissionCheck<'_> {
     /// Polls the members until this node is admitted or refused.
@@ -262,7 +262,7 @@ fn by_quorum(
 }
 
 /// Requests an introduction from all other members concurrently, with a timeout of `patience`.
-pub(super) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, patience: Duration) -> Answers {
+pub(crate) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, patience: Duration) -> Answers {
     let mut asking = JoinSet::new();
     for (id, peer) in members.iter().filter(|(id, _)| **id != me) {
         let (id, pool) = (*id, peers.at(*id, &peer.raft));

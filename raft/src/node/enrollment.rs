@@ -6,7 +6,7 @@
 //! | empty | has an identity | is a member of that cluster |
 //! | empty | has none | is unclustered: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or uses `cluster.join` |
 //!
-//! A replacement ([`super::replacement`]) uses its stored identity, regardless of the configured id and members.
+//! A [replacement](crate::repair::replacement) uses its stored identity, regardless of the configured id and members.
 //!
 //! The file `entry` is written before the identity. It tells a node that restarts with an empty log how to continue: a
 //! founder forms its cluster, and a joined node asks the recorded members for admission.
@@ -17,10 +17,11 @@ use std::path::Path;
 
 use conf::ClusterConfig;
 
+use super::bootstrap;
 use super::error::StartError;
-use super::{bootstrap, corruption, refusal, replacement};
 use crate::data_dir::identity::{self, Identity, IdentityError, STANDALONE};
 use crate::membership::change::Joined;
+use crate::repair::{corruption, refusal, replacement};
 use crate::types::{Members, NodeId, Peer};
 use adapter::durable_file;
 
@@ -64,7 +65,7 @@ impl EnrollmentKind {
     }
 
     /// The member addresses that are known without the log.
-    pub(super) fn places(&self) -> HashMap<NodeId, String> {
+    pub(crate) fn places(&self) -> HashMap<NodeId, String> {
         match self {
             Self::Configured(members)
             | Self::Discovered(members)
@@ -180,7 +181,7 @@ pub(crate) fn write(directory: &Path, how: &EnrollmentKind) -> Result<(), StartE
 }
 
 /// Writes the enrollment and identity of a newly admitted node to its vacant data directory.
-pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+pub(crate) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (Joined { id, cluster_id, members }, own) = (joined, config.advertised_raft());
     let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
     write(&config.node.data_dir, &EnrollmentKind::Joined(others))?;
@@ -202,7 +203,7 @@ pub(crate) fn forget(directory: &Path) -> Result<(), StartError> {
     }
 }
 
-pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<EnrollmentKind, StartError> {
+pub(crate) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<EnrollmentKind, StartError> {
     let path = directory.join(FILE);
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,

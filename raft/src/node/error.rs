@@ -145,7 +145,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    pub(super) fn raft(error: impl std::fmt::Display) -> Self {
+    pub(crate) fn raft(error: impl std::fmt::Display) -> Self {
         Self::Raft(error.to_string())
     }
 }

@@ -8,10 +8,10 @@ use std::path::Path;
 use adapter::durable_file;
 
 use super::error::StartError;
-use super::replacement::failed;
+use crate::repair::replacement::failed;
 use crate::version;
 
-pub(super) const FILE: &str = "founded";
+pub(crate) const FILE: &str = "founded";
 
 /// Records that this node forms a new cluster.
 pub(super) fn note(data_dir: &Path) -> Result<(), StartError> {

@@ -8,13 +8,6 @@
 //! | [`opening`] | opens the log and the storage, and checks that they match |
 //! | [`bootstrap`] | admits a node with an empty log |
 //! | [`founding`] | tracks whether a new cluster has reached the newest version |
-//! | [`rejoin`] | checks a restarting node's log against what its peers know |
-//! | [`divergence`] | detects a diverged storage |
-//! | [`conflict`] | detects committed entries that conflict with the cluster's |
-//! | [`refusal`] | persists a refusal across restarts |
-//! | [`replacement`] | rejoins a node without usable data under a new id |
-//! | [`corruption`] | rejoins a node with a corrupt log under a new id |
-//! | [`refetch`] | starts a node whose log is intact but whose storage and snapshot are not |
 //! | [`member`] | the parts of a running member, and request dispatch |
 //! | [`campaign`] | the election timer and pre-vote |
 //! | [`fitness`] | detects a disk, storage or links much slower than the peers' |
@@ -28,29 +21,22 @@
 //!
 //! [`Node::begin`] reads the node's [`enrollment`]. Its [`lifecycle`] then opens its data, checks it with its
 //! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
-//! [`member`] gives them.
+//! [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
 
 mod assembly;
 mod backlog;
-mod bootstrap;
+pub(crate) mod bootstrap;
 pub(crate) mod campaign;
-mod conflict;
-pub(crate) mod corruption;
-pub(crate) mod divergence;
 pub(crate) mod enrollment;
 pub(crate) mod error;
 mod events;
 mod fitness;
-mod founding;
+pub(crate) mod founding;
 mod lifecycle;
 mod measures;
-mod member;
-mod opening;
-mod reads;
-mod refetch;
-pub(crate) mod refusal;
-mod rejoin;
-mod replacement;
+pub(crate) mod member;
+pub(crate) mod opening;
+pub(crate) mod reads;
 pub(crate) mod retention;
 pub(crate) mod upkeep;
 
@@ -62,15 +48,15 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::assembly::removal::retire_if_removed;
 pub use self::assembly::survey::finds_cluster;
-pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 use self::lifecycle::NodeLifecycle;
-pub use self::refetch::open_storage;
 use crate::backup::Backups;
 use crate::handle::Handle;
 use crate::host::PeerListener;
 use crate::log_store::LogHold;
+pub use crate::repair::corruption::{note_if_corrupt, repair, repair_on};
+pub use crate::repair::refetch::open_storage;
 use crate::task::boxed::Boxed;
 
 /// A member of a cluster.

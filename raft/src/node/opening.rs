@@ -10,13 +10,13 @@ use openraft::storage::RaftLogStorage;
 use super::bootstrap::{Admission, AdmissionCheck, Newcomer};
 use super::enrollment::EnrollmentKind;
 use super::error::StartError;
-use super::rejoin::Returning;
-use super::{conflict, corruption, divergence, refetch, refusal};
 use crate::data_dir::identity::{self, Identity};
 use crate::host;
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
 use crate::network::peers::Peers;
+use crate::repair::rejoin::Returning;
+use crate::repair::{conflict, corruption, divergence, refetch, refusal};
 use crate::state_machine::KiwiStateMachine;
 use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
 
@@ -149,7 +149,7 @@ impl Opened {
 }
 
 /// The members at `applied` and those that the log names after it, or else the configured ones.
-pub(super) async fn known_members(
+pub(crate) async fn known_members(
     log: &LogStore,
     applied: Option<LogId>,
     membership: &StoredMembership,
@@ -180,7 +180,7 @@ async fn open_state_machine(
     Ok(state_machine)
 }
 
-pub(super) fn index_after(id: Option<LogId>) -> u64 {
+pub(crate) fn index_after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }
 

@@ -21,7 +21,7 @@ use openraft::{EntryPayload, RaftLogReader as _};
 
 /// The chunks received so far of the upload in progress.
 #[derive(Debug, Default)]
-pub(super) struct ChunkAssembler {
+pub(crate) struct ChunkAssembler {
     assembly: Option<Assembly>,
     /// Whether the storage may hold staged data from an abandoned upload.
     is_stale: bool,

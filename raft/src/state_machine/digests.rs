@@ -52,7 +52,7 @@ impl Digests {
     }
 
     /// Clears the history before the storage's content is replaced.
-    pub(super) fn forget(&self) {
+    pub(crate) fn forget(&self) {
         self.spans().clear();
     }
 

@@ -34,28 +34,28 @@ pub struct Progress {
     pub snapshot: Option<LogId>,
 }
 
-pub(super) struct Machine {
-    pub(super) adapter: Arc<dyn Adapter>,
+pub(crate) struct Machine {
+    pub(crate) adapter: Arc<dyn Adapter>,
     /// The apply lock, which must be held to modify the adapter. It is not held while a snapshot is being written.
-    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
     pub(super) checkpointer: Arc<Checkpointer>,
-    pub(super) files: Files,
+    pub(crate) files: Files,
     /// Whether the storage can create checkpoints in the snapshots directory.
     pub(super) can_checkpoint: bool,
-    pub(super) log: LogReader,
+    pub(crate) log: LogReader,
     pub(super) logger: RaftLogger,
     /// Runs below this index are skipped, because a rebuild has already installed a snapshot that contains them.
-    pub(super) restored: AtomicU64,
+    pub(crate) restored: AtomicU64,
     /// How many snapshots have arrived.
     pub(super) taken: Arc<AtomicU64>,
     /// Recorded in every snapshot.
-    pub(super) cluster_id: Bytes,
-    pub(super) progress: watch::Sender<Progress>,
-    pub(super) digests: Arc<Digests>,
+    pub(crate) cluster_id: Bytes,
+    pub(crate) progress: watch::Sender<Progress>,
+    pub(crate) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
-    pub(super) effects: Arc<EffectLog>,
-    pub(super) quarantine: Arc<Quarantine>,
-    pub(super) watermark: Arc<Watermark>,
+    pub(crate) effects: Arc<EffectLog>,
+    pub(crate) quarantine: Arc<Quarantine>,
+    pub(crate) watermark: Arc<Watermark>,
     pub(super) applying: Histogram,
     pub(super) busy: Arc<Applying>,
     pub(super) awaited: Arc<Awaited>,

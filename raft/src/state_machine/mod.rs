@@ -18,34 +18,30 @@
 //! | [`reserve`] | disk space that snapshots leave free for the log |
 //! | [`checkpoints`] | snapshots that share the engine's files, and their streams |
 //! | [`snapshot_store`] | stores a received snapshot before it is installed |
-//! | [`rebuild`] | rebuilds a storage that has lost data, from the local snapshot and log |
-//! | [`repair`] | rebuilds a quarantined storage from a peer's snapshot |
 //! | [`replay`] | applies archived entries outside any cluster |
 //! | [`verify`] | checks the snapshot and the storage for corruption |
 //! | [`stream`] | opens a snapshot and checks its cluster ID |
 //!
 //! The adapter stores the applied position atomically with the effects, so the two cannot disagree after a crash. A run
 //! waits while the disk is full, and corruption starts a [quarantine](crate::integrity::quarantine). Any other failure
-//! to apply is fatal to the node.
+//! to apply is fatal to the node. [`crate::repair`] rebuilds a storage that is quarantined or has lost data.
 
 mod admission;
 mod applied_metadata;
 pub(crate) mod attempts;
 mod builder;
 pub(crate) mod checkpoints;
-mod chunk_assembler;
+pub(crate) mod chunk_assembler;
 mod digests;
 pub(crate) mod files;
 pub(crate) mod history;
-mod machine;
-mod prepared;
-mod rebuild;
-mod repair;
+pub(crate) mod machine;
+pub(crate) mod prepared;
 pub(crate) mod replay;
 pub(crate) mod reserve;
 mod run;
 mod snapshot_store;
-mod stream;
+pub(crate) mod stream;
 mod verify;
 
 #[cfg(test)]
@@ -92,9 +88,8 @@ use crate::version;
 pub use self::builder::SnapshotBuilder;
 pub(crate) use self::builder::note_saved;
 pub(crate) use self::digests::Digests;
-pub use self::rebuild::Rebuilder;
-pub(crate) use self::rebuild::is_corruption;
 pub(crate) use self::snapshot_store::{Footprint, SnapshotStore, StoreSnapshotError, verified_mark};
+pub use crate::repair::rebuild::Rebuilder;
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;

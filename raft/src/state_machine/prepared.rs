@@ -10,8 +10,8 @@ use super::history;
 use crate::types::{Entry, LogId, StoredMembership};
 
 /// A run, and the metadata needed to map its replies back to entries.
-pub(super) struct Prepared {
-    pub(super) run: Run,
+pub(crate) struct Prepared {
+    pub(crate) run: Run,
     pub(super) last: LogId,
     /// For each entry, whether it has a batch.
     pub(super) has_batch: Vec<bool>,
@@ -24,7 +24,7 @@ pub(super) struct Prepared {
 impl Prepared {
     /// Builds a run from the entries that follow `mark`, and advances `mark` to the last of them. Returns `None` if
     /// there are no entries. `pieces` holds the chunks of the mark's upload.
-    pub(super) fn new(
+    pub(crate) fn new(
         entries: Vec<Entry>,
         mark: &mut AppliedMetadata,
         pieces: &mut ChunkAssembler,

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::KiwiStateMachine;
 use super::prepared::Prepared;
-use super::rebuild::{self, RebuildError};
+use crate::repair::rebuild::{self, RebuildError};
 use crate::types::{Entry, LogId, Replies, StorageError};
 
 /// The outcome of executing a run.

@@ -50,7 +50,7 @@ pub(crate) struct Footprint {
 
 /// A handle for storing, reading and verifying this node's snapshots.
 pub(crate) struct SnapshotStore {
-    pub(super) shared: Arc<Machine>,
+    pub(crate) shared: Arc<Machine>,
 }
 
 impl Clone for SnapshotStore {

@@ -11,7 +11,7 @@ use super::{checkpoints, files};
 
 /// Opens a snapshot for installation. Rejects one from another cluster, but accepts one without a cluster ID, such as a
 /// standalone node's.
-pub(super) fn open(path: &Path, cluster_id: &[u8]) -> Result<Box<dyn Read + Send>, StorageError> {
+pub(crate) fn open(path: &Path, cluster_id: &[u8]) -> Result<Box<dyn Read + Send>, StorageError> {
     let failed = || StorageError::engine::<std::io::Error>("open a snapshot");
     if files::is_checkpoint(path) {
         check_cluster(&checkpoints::cluster_id(path).map_err(failed())?, cluster_id)?;

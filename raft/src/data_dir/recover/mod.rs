@@ -32,7 +32,7 @@ use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
 use crate::data_dir::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
 use crate::log_store::{LogStore, OpenError, Options};
-use crate::node::refusal;
+use crate::repair::refusal;
 use crate::state_machine::checkpoints;
 use crate::state_machine::files::{Files, is_checkpoint};
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, Vote};

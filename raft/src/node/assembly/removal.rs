@@ -19,7 +19,7 @@ use crate::data_dir::identity::Identity;
 use crate::discovery::roll::ResolvedSeeds;
 use crate::failure;
 use crate::node::error::StartError;
-use crate::node::replacement::{MEMBER_FILES, failed};
+use crate::repair::replacement::{MEMBER_FILES, failed};
 use crate::types::NodeId;
 
 /// Holds the files of the removed member.

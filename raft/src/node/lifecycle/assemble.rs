@@ -15,7 +15,7 @@ use crate::node::assembly::survey::survey;
 use crate::node::assembly::{self, Step, removal};
 use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::node::error::StartError;
-use crate::node::replacement;
+use crate::repair::replacement;
 
 /// An unchanged reason to wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 60;

@@ -19,10 +19,10 @@ use crate::network::peers::Peers;
 use crate::types::NodeId;
 
 /// How long a joining node has to authenticate.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Routes these requests to the leader, and runs them there.
-pub(super) struct Changes {
+pub(crate) struct Changes {
     pub(super) replica: Arc<Replica>,
     pub(super) peers: Peers,
     pub(super) elections: Arc<Elections>,
@@ -33,7 +33,7 @@ pub(super) struct Changes {
 
 impl Changes {
     /// Submits a change to the leader.
-    pub(super) async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
+    pub(crate) async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
         let timeout = self.replica.request_timeout();
         let question = (path::CHANGE, change);
         request::at_leader(&self.replica.leadership, timeout, question, || self.accept_change(change)).await
@@ -50,7 +50,7 @@ impl Changes {
     }
 
     /// Submits a change and waits until it is complete; for an addition, until the node is a learner.
-    pub(super) async fn change(&self, change: Change) -> Result<NodeId, ChangeError> {
+    pub(crate) async fn change(&self, change: Change) -> Result<NodeId, ChangeError> {
         if self.elections.is_removed() {
             return Err(ChangeError::NoCluster);
         }
@@ -100,7 +100,7 @@ impl Changes {
         Ok(self.joined(id))
     }
 
-    pub(super) fn check_version(&self, join: &Join) -> Result<(), ChangeError> {
+    pub(crate) fn check_version(&self, join: &Join) -> Result<(), ChangeError> {
         let version = self.replica.cluster_version();
         if join.newest_version < version {
             return Err(ChangeError::Refused(format!(
@@ -113,7 +113,7 @@ impl Changes {
     }
 
     /// The reply to the node that has joined with this ID.
-    pub(super) fn joined(&self, id: NodeId) -> Joined {
+    pub(crate) fn joined(&self, id: NodeId) -> Joined {
         let metrics = self.replica.raft.server_metrics();
         let membership = metrics.borrow().membership_config.membership().clone();
         let members = membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect();

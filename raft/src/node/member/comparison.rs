@@ -4,8 +4,8 @@
 //!
 //! | Evidence | If a majority contradicts it |
 //! |---|---|
-//! | the running hash of the log | it is [refused](super::refusal) |
-//! | the [effects] of recent entries | its storage is [rebuilt](super::repair) |
+//! | the running hash of the log | it is [refused](crate::repair::log_check) |
+//! | the [effects] of recent entries | its storage is [rebuilt](crate::repair::task) |
 //! | the stored digest of what scripts have written, which earlier releases also compare | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
@@ -22,8 +22,6 @@ use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::refusal::Refusal;
-use super::repair::Repair;
 use super::replica::Replica;
 use crate::apply::checkpoint::Checkpointer;
 use crate::health::alarms::{Alarms, Kind};
@@ -32,8 +30,10 @@ use crate::integrity::content::Participant;
 use crate::integrity::effects::{self, EffectLog, Query};
 use crate::integrity::{Request, ask};
 use crate::network::{path, wire};
-use crate::node::divergence::{Answers, Verdict, judge};
 use crate::node::error::StartError;
+use crate::repair::divergence::{Answers, Verdict, judge};
+use crate::repair::log_check::Refusal;
+use crate::repair::task::Repair;
 use crate::state_machine::Digests;
 use crate::state_machine::history::History;
 use crate::types::NodeId;

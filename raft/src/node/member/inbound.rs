@@ -16,8 +16,8 @@ use crate::network::message::{
 };
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::node::conflict;
 use crate::proposer::Waiting;
+use crate::repair::conflict;
 use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
 use crate::state_machine::StoreSnapshotError;
 use crate::task::boxed::Boxed;

@@ -1,7 +1,8 @@
 //! A running cluster member.
 //!
 //! [`Member`] owns the parts and the background tasks, and dispatches requests. Each part is a type that holds its own
-//! state and the handles that it needs. No part refers back to `Member`.
+//! state and the handles that it needs. No part refers back to `Member`. The parts that act on lost or wrong data
+//! are in [`crate::repair`].
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -13,7 +14,6 @@
 //! | [`acknowledgements`] | counts the durable copies of an entry |
 //! | [`announce`] | keeps addresses in the membership up to date |
 //! | [`changes`] | membership changes, joins and leadership transfers |
-//! | [`rejoining`] | replaces a member by a node at the same address |
 //! | [`introduction`] | answers starting nodes |
 //! | [`report`] | the status of this member and of the others |
 //! | [`cluster_map`] | the leader and the reachable members, for clients |
@@ -23,11 +23,9 @@
 //! | [`metrics`] | publishes metrics |
 //! | [`saving`] | takes a snapshot on request |
 //! | [`resignation`] | steps down as leader |
-//! | [`refusal`] | stops a member that contradicts its cluster |
 //! | [`responder`] | answers peers that compare or rebuild their replica |
 //! | [`comparison`] | task: detects diverged data |
 //! | [`coordinator`] | task: runs comparisons of all content |
-//! | [`repair`] | task: rebuilds a corrupt or diverged storage |
 //! | [`disk_watch`] | task: decides which writes there is disk space for |
 //! | [`majority`] | task: detects loss of contact with the majority |
 //! | [`scrub`] | task: detects corrupt files |
@@ -36,10 +34,10 @@
 
 mod acknowledgements;
 mod announce;
-mod changes;
+pub(crate) mod changes;
 mod cluster_access;
 mod cluster_map;
-mod comparison;
+pub(crate) mod comparison;
 mod coordinator;
 mod disk_watch;
 mod inbound;
@@ -48,15 +46,12 @@ mod majority;
 mod metrics;
 mod pacing;
 mod prefetch;
-mod refusal;
-mod rejoining;
-mod repair;
-mod replica;
+pub(crate) mod replica;
 mod report;
-mod resignation;
+pub(crate) mod resignation;
 mod responder;
 mod saving;
-mod scrub;
+pub(crate) mod scrub;
 mod service;
 mod start;
 mod timekeeper;
@@ -76,9 +71,6 @@ use self::changes::Changes;
 use self::cluster_map::ClusterMap;
 use self::introduction::Introducer;
 use self::metrics::Metrics;
-use self::refusal::Refusal;
-use self::rejoining::Rejoins;
-use self::repair::Repair;
 use self::replica::Replica;
 use self::report::Reporter;
 use self::resignation::Resignation;
@@ -99,6 +91,9 @@ use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
 use crate::node::reads::Reads;
 use crate::proposer::Proposer;
+use crate::repair::log_check::Refusal;
+use crate::repair::rejoining::Rejoins;
+use crate::repair::task::Repair;
 use crate::state_machine::history::History;
 use crate::state_machine::{Digests, SnapshotStore};
 use crate::task::boxed::Boxed;

@@ -14,30 +14,30 @@ use crate::state_machine::{AppliedMetadata, Progress};
 use crate::types::{LogId, NodeId, Raft, Vote};
 
 /// This node's replica: its identity, configuration, Raft instance, log and storage.
-pub(super) struct Replica {
-    pub(super) id: NodeId,
-    pub(super) cluster_id: String,
-    pub(super) config: Live,
-    pub(super) raft: Raft,
-    pub(super) log: LogStore,
+pub(crate) struct Replica {
+    pub(crate) id: NodeId,
+    pub(crate) cluster_id: String,
+    pub(crate) config: Live,
+    pub(crate) raft: Raft,
+    pub(crate) log: LogStore,
     pub(super) adapter: Arc<dyn Adapter>,
-    pub(super) quarantine: Arc<Quarantine>,
+    pub(crate) quarantine: Arc<Quarantine>,
     pub(super) progress: watch::Receiver<Progress>,
-    pub(super) leadership: Leadership,
+    pub(crate) leadership: Leadership,
 }
 
 impl Replica {
     /// The last applied entry.
-    pub(super) fn applied(&self) -> Option<LogId> {
+    pub(crate) fn applied(&self) -> Option<LogId> {
         self.progress.borrow().applied
     }
 
-    pub(super) fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.log.current_vote().unwrap_or_default()
     }
 
     /// The cluster version at the last applied entry.
-    pub(super) fn cluster_version(&self) -> u16 {
+    pub(crate) fn cluster_version(&self) -> u16 {
         AppliedMetadata::of(&self.adapter.applied().position).map_or(0, |mark| mark.version)
     }
 

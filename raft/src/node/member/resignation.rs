@@ -20,7 +20,7 @@ use crate::types::NodeId;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Whether this member still wants to lead.
-pub(super) struct Resignation {
+pub(crate) struct Resignation {
     replica: Arc<Replica>,
     transfer: Arc<Transfer<RaftConsensus>>,
     proxies: Arc<Proxies>,
@@ -67,7 +67,7 @@ impl Resignation {
         !self.stopping.swap(true, Ordering::AcqRel)
     }
 
-    pub(super) fn stop_campaigning(&self) {
+    pub(crate) fn stop_campaigning(&self) {
         self.yielding.store(true, Ordering::Release);
     }
 

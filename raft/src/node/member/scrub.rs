@@ -1,8 +1,8 @@
 //! The scrub: a member reads all its files periodically, and repairs what is corrupt.
 //!
-//! A corrupt snapshot is made again from the storage. A corrupt storage is [rebuilt](super::repair) in place. With a
-//! corrupt log, the node exits to [rejoin](crate::node::corruption), but only while the other voters are a healthy
-//! majority.
+//! A corrupt snapshot is made again from the storage. A corrupt storage is [rebuilt](crate::repair::task) in place.
+//! With a corrupt log, the node exits to [rejoin](crate::repair::corruption), but only while the other voters are a
+//! healthy majority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::integrity::quarantine::Fault;
 use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
-use crate::node::corruption;
+use crate::repair::corruption;
 use crate::state_machine::SnapshotStore;
 use crate::types::NodeId;
 

@@ -13,11 +13,11 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::error::StartError;
 use crate::log_store::LogStore;
 use crate::network::message::Witness;
 use crate::network::peers::Peers;
 use crate::network::{path, wire};
+use crate::node::error::StartError;
 use crate::types::{LogId, Members, NodeId};
 
 /// How long a member has to answer.
@@ -33,13 +33,13 @@ pub(super) fn excludes(one: LogId, other: LogId) -> bool {
 }
 
 /// The commit point and log fingerprint to report to a node that has committed up to `asked`.
-pub(super) async fn witness(log: &LogStore, asked: u64) -> Option<Witness> {
+pub(crate) async fn witness(log: &LogStore, asked: u64) -> Option<Witness> {
     let committed = log.committed()?;
     Some(Witness { committed, fingerprint: log.reader().fingerprint(asked.min(committed.index)).await })
 }
 
 /// Fails if this starting node's committed entries conflict with those of a majority of the members.
-pub(super) async fn check(
+pub(crate) async fn check(
     id: NodeId,
     log: &LogStore,
     peers: &Peers,

@@ -9,19 +9,18 @@ use std::sync::atomic::Ordering;
 
 use adapter::{StorageError, failpoint};
 
-use super::files;
 use super::rebuild::{RebuildError, Replay};
-use super::snapshot_store::SnapshotStore;
 use crate::host;
 use crate::integrity::evidence;
 use crate::integrity::fetch::{self, Wanted};
 use crate::integrity::quarantine::Fault;
 use crate::network::pool::Pool;
+use crate::state_machine::{SnapshotStore, files};
 use crate::types::LogId;
 
 impl SnapshotStore {
     /// Keeps the content of the suspended storage in the data directory, if it can be read.
-    pub(crate) async fn keep_evidence(&self, data_dir: &Path) -> Result<(), RebuildError> {
+    pub(super) async fn keep_evidence(&self, data_dir: &Path) -> Result<(), RebuildError> {
         let turn = Arc::clone(&self.shared.turn).lock_owned().await;
         let (shared, data_dir) = (Arc::clone(&self.shared), data_dir.to_owned());
         let kept = host::spawn_blocking(move || {
@@ -42,7 +41,7 @@ impl SnapshotStore {
     }
 
     /// Makes one attempt. Returns whether the quarantine has ended; another fault may have replaced this one.
-    pub(crate) async fn repair(
+    pub(super) async fn repair(
         &self,
         fault: &Fault,
         peers: &[Arc<Pool>],

@@ -13,13 +13,12 @@ use adapter::snapshot::{Header, SnapshotWriter};
 use adapter::{Applied, Batch};
 use openraft::RaftLogReader;
 
-use super::applied_metadata::{AppliedMetadata, MarkError};
-use super::chunk_assembler::ChunkAssembler;
-use super::machine::Machine;
-use super::prepared::Prepared;
-use super::stream;
 use crate::failure;
 use crate::integrity::quarantine::Fault;
+use crate::state_machine::chunk_assembler::ChunkAssembler;
+use crate::state_machine::machine::Machine;
+use crate::state_machine::prepared::Prepared;
+use crate::state_machine::{AppliedMetadata, MarkError, stream};
 use crate::types::{LogId, StorageError};
 
 /// The pause after a failure.
@@ -41,7 +40,7 @@ pub(crate) enum RebuildError {
 }
 
 /// Whether the storage, or the snapshot that it is restored from, is corrupt.
-pub(crate) fn is_corruption(error: &adapter::StorageError) -> bool {
+pub(super) fn is_corruption(error: &adapter::StorageError) -> bool {
     matches!(
         error,
         adapter::StorageError::Corrupt(_) | adapter::StorageError::Malformed { what: "snapshot", .. }
@@ -51,7 +50,7 @@ pub(crate) fn is_corruption(error: &adapter::StorageError) -> bool {
 impl Machine {
     /// Suspends the storage if the error reports corruption and there is a peer to rebuild it from. Otherwise returns the
     /// error.
-    pub(super) fn suspend_if_corrupt(
+    pub(crate) fn suspend_if_corrupt(
         &self,
         error: RebuildError,
         mark: &AppliedMetadata,
@@ -68,7 +67,7 @@ impl Machine {
 
 /// Rebuilds the storage whenever it is found to have lost data.
 pub struct Rebuilder {
-    pub(super) shared: Arc<Machine>,
+    pub(crate) shared: Arc<Machine>,
 }
 
 impl Rebuilder {
@@ -103,7 +102,7 @@ impl Rebuilder {
 }
 
 /// Installs the newest snapshot and replays the log up to the applied index. The caller must hold the apply lock.
-pub(super) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), RebuildError> {
+pub(crate) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), RebuildError> {
     let goal = shared.progress.borrow().applied;
     tracing::warn!(reason, ?goal, "the storage is rebuilt from the newest snapshot and the log");
     shared.adapter.set_rebuilding(true);

@@ -13,8 +13,6 @@ use adapter::durable_file;
 use conf::{ClusterConfig, Live};
 use tokio::time::{Instant, sleep};
 
-use super::enrollment::{self, Enrollment};
-use super::error::StartError;
 use crate::data_dir::identity::{EXTENT_FILE, Identity};
 use crate::discovery::roll::ResolvedSeeds;
 use crate::discovery::{self, NodeDiscovery};
@@ -24,13 +22,15 @@ use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};
 use crate::network::traffic::Traffic;
 use crate::network::{gate, path, wire};
+use crate::node::enrollment::{self, Enrollment};
+use crate::node::error::StartError;
 use crate::version;
 
 const FILE: &str = "replaces";
 /// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
 pub(super) const CORRUPT_MARKER: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-pub(super) const MEMBER_FILES: [&str; 8] = [
+pub(crate) const MEMBER_FILES: [&str; 8] = [
     "identity",
     "log",
     EXTENT_FILE,
@@ -38,19 +38,19 @@ pub(super) const MEMBER_FILES: [&str; 8] = [
     "entry",
     FILE,
     super::divergence::NOTE,
-    super::founding::FILE,
+    crate::node::founding::FILE,
 ];
 /// How long a seed has to complete the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY: Duration = Duration::from_millis(500);
 /// The retries when no member is reachable, for a node whose secret is known to be right.
-pub(super) const RETRIES: u32 = 2;
+pub(crate) const RETRIES: u32 = 2;
 /// The wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 20;
 
 /// Whether the data directory is that of a node that has replaced the configured one.
-pub(super) fn is_in(config: &ClusterConfig) -> Result<bool, StartError> {
+pub(crate) fn is_in(config: &ClusterConfig) -> Result<bool, StartError> {
     let data_dir = &config.node.data_dir;
     let replaced = match fs::read_to_string(data_dir.join(FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -60,7 +60,7 @@ pub(super) fn is_in(config: &ClusterConfig) -> Result<bool, StartError> {
 }
 
 /// Whether a startup error means that the node is empty and the members reject its id.
-pub(super) fn may_cure(error: &StartError) -> bool {
+pub(crate) fn may_cure(error: &StartError) -> bool {
     // `Stranger` can mean that the configured members have themselves been replaced.
     matches!(error, StartError::Wiped { .. } | StartError::Removed { .. } | StartError::Stranger { .. })
 }
@@ -81,7 +81,7 @@ pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
 /// Requests to replace the member at this node's address, retrying while the cluster has no leader or is busy.
 /// Meanwhile `listener` proves to probes that no member runs there. If no member is reachable, retries `retries` times
 /// in a row.
-pub(super) async fn obtain(live: &Live, listener: PeerListener, retries: u32) -> Result<Joined, ChangeError> {
+pub(crate) async fn obtain(live: &Live, listener: PeerListener, retries: u32) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
     tokio::select! {
@@ -111,7 +111,7 @@ where
 }
 
 /// Asks each seed once. A refusal counts only if no seed says to wait.
-pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
+pub(crate) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     let config = ClusterConfig::clone(&live.load());
     // With a certificate that names the old id, this claim fails, as any under a new id would.
     let credentials =
@@ -164,7 +164,7 @@ pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), St
 }
 
 /// Enrolls a vacant data directory as the replacement member.
-pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+pub(crate) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (id, data_dir) = (joined.id, &config.node.data_dir);
     durable_file::create_directory(data_dir).map_err(failed(data_dir))?;
     durable_file::write(&data_dir.join(FILE), format!("{}\n", config.own_id()).as_bytes())
@@ -175,19 +175,19 @@ pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollmen
 }
 
 /// Removes what a start has created in a data directory that was empty, and enrolls it.
-pub(super) fn start_over(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+pub(crate) fn start_over(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     clear(&config.node.data_dir)?;
     enroll(config, joined)
 }
 
 /// Removes what a start has created in a data directory that was empty.
-pub(super) fn clear(data_dir: &Path) -> Result<(), StartError> {
+pub(crate) fn clear(data_dir: &Path) -> Result<(), StartError> {
     let empty = data_dir.join(format!("empty-{:08x}.tmp", rand::random::<u32>()));
     vacate(data_dir, &[], &empty)?;
     fs::remove_dir_all(empty).map_err(failed(data_dir))
 }
 
-pub(super) fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
+pub(crate) fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
     move |error| StartError::Config(format!("{}: {error}", data_dir.display()))
 }
 

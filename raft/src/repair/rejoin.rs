@@ -8,11 +8,11 @@
 
 use std::time::Duration;
 
-use super::bootstrap::{Answers, ask_all};
-use super::error::StartError;
 use crate::data_dir::data_id::DataId;
 use crate::network::message::Stage;
 use crate::network::peers::Peers;
+use crate::node::bootstrap::{Answers, ask_all};
+use crate::node::error::StartError;
 use crate::types::{LogId, Members, NodeId, Vote};
 
 /// How long a member has to answer.
@@ -24,16 +24,16 @@ pub(super) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
 }
 
 /// A restarting node with a non-empty log.
-pub(super) struct Returning {
-    pub(super) id: NodeId,
-    pub(super) data: DataId,
-    pub(super) last: Option<LogId>,
-    pub(super) vote: Vote,
+pub(crate) struct Returning {
+    pub(crate) id: NodeId,
+    pub(crate) data: DataId,
+    pub(crate) last: Option<LogId>,
+    pub(crate) vote: Vote,
 }
 
 impl Returning {
     /// Queries the members, and fails if one shows that this node has lost data.
-    pub(super) async fn check(&self, peers: &Peers, members: &Members) -> Result<(), StartError> {
+    pub(crate) async fn check(&self, peers: &Peers, members: &Members) -> Result<(), StartError> {
         let heard = ask_all(peers, self.id, members, REQUEST_TIMEOUT).await;
         self.missing(&heard).map_or(Ok(()), |how| Err(StartError::OlderCopy { node: self.id, how }))
     }
@@ -63,9 +63,9 @@ mod tests {
 
     use openraft::CommittedLeaderId;
 
-    use super::super::bootstrap::Answer;
     use super::*;
     use crate::network::message::{Introduction, RequesterInfo};
+    use crate::node::bootstrap::Answer;
 
     fn returning(term: u64, index: u64) -> Returning {
         let last = Some(LogId::new(CommittedLeaderId::new(term, 2), index));

@@ -12,17 +12,17 @@ use adapter::durable_file;
 use conf::{ClusterConfig, Live};
 use tokio::time::timeout;
 
-use super::error::StartError;
 use super::replacement::{self, CORRUPT_MARKER};
 use crate::data_dir::identity::Identity;
 use crate::host::{self, PeerListener};
 use crate::log_store::LogStore;
+use crate::node::error::StartError;
 
 /// How long a start waits for the other members to replace this node.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Whether a node with this configuration can be rebuilt.
-pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
+pub(crate) fn is_repairable(config: &ClusterConfig) -> bool {
     config.cluster.enabled && config.cluster.rejoin
 }
 
@@ -36,7 +36,7 @@ pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
 }
 
 /// Schedules a repair for the next start if this start failed on a corrupt file.
-pub(super) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
+pub(crate) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
     if matches!(error, StartError::Corrupt(_)) || matches!(error, StartError::Log(log) if log.is_corruption())
     {
         note_corrupt(config);
@@ -44,7 +44,7 @@ pub(super) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
 }
 
 /// Schedules a repair for the next start if a log read has found corruption.
-pub(super) fn note_if_log_corrupt(config: &ClusterConfig, log: &LogStore) {
+pub(crate) fn note_if_log_corrupt(config: &ClusterConfig, log: &LogStore) {
     if log.is_corrupt() {
         note_corrupt(config);
     }
@@ -59,7 +59,7 @@ fn note_corrupt(config: &ClusterConfig) {
 }
 
 /// Schedules a repair for the next start, through the members at these addresses.
-pub(super) fn note(config: &ClusterConfig, members: &[String]) {
+pub(crate) fn note(config: &ClusterConfig, members: &[String]) {
     match durable_file::write(&config.node.data_dir.join(CORRUPT_MARKER), members.join("\n").as_bytes()) {
         Ok(()) => tracing::warn!("the next start rebuilds this node from its peers, if they have a majority"),
         Err(error) => tracing::error!(%error, "cannot record the corruption"),

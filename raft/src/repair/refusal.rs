@@ -11,29 +11,29 @@ use std::time::Duration;
 use adapter::durable_file;
 use tokio::time::timeout;
 
-use super::error::StartError;
 use crate::health::alarms::Kind;
 use crate::health::leave_alarm;
 use crate::network::pool::Pool;
+use crate::node::error::StartError;
 
 const NOTE: &str = "refused";
 /// The time to deliver the alarm to the members. The node grants no vote this soon after hearing from a leader.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Durably records a refusal.
-pub(super) fn note(data_dir: &Path, refusal: &StartError) {
+pub(crate) fn note(data_dir: &Path, refusal: &StartError) {
     if let Err(error) = durable_file::write(&data_dir.join(NOTE), refusal.to_string().as_bytes()) {
         tracing::error!(%error, "cannot record the refusal: do not start this node again");
     }
 }
 
 /// Sends the refusal to the other members, which show it as this node's alarm.
-pub(super) async fn announce(members: Vec<Arc<Pool>>, refusal: &StartError) {
+pub(crate) async fn announce(members: Vec<Arc<Pool>>, refusal: &StartError) {
     let _ = timeout(ANNOUNCE_TIMEOUT, leave_alarm(members, Kind::Refused.alarm(&refusal.to_string()))).await;
 }
 
 /// Fails if a refusal is recorded.
-pub(super) fn check(data_dir: &Path) -> Result<(), StartError> {
+pub(crate) fn check(data_dir: &Path) -> Result<(), StartError> {
     let note = data_dir.join(NOTE);
     match std::fs::read(&note) {
         Ok(reason) => {

@@ -1,14 +1,14 @@
-//! The members' side of a [replacement](crate::node::replacement).
+//! The members' side of a [replacement](super::replacement).
 
 use std::sync::Arc;
 
 use conf::Consistency;
 use tokio::time::Instant;
 
-use super::changes::{Changes, PROBE_TIMEOUT};
-use super::replica::Replica;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
 use crate::network::peers::Peers;
+use crate::node::member::changes::{Changes, PROBE_TIMEOUT};
+use crate::node::member::replica::Replica;
 use crate::node::reads::Reads;
 use crate::types::{NodeId, Peer, TargetRole};
 use crate::version;
@@ -17,17 +17,17 @@ use crate::version;
 const NOBODY: NodeId = NodeId::MAX;
 
 /// Admits nodes that replace a member at the same address.
-pub(super) struct Rejoins {
-    pub(super) replica: Arc<Replica>,
-    pub(super) changes: Arc<Changes>,
-    pub(super) peers: Peers,
-    pub(super) reads: Arc<Reads>,
+pub(crate) struct Rejoins {
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) changes: Arc<Changes>,
+    pub(crate) peers: Peers,
+    pub(crate) reads: Arc<Reads>,
 }
 
 impl Rejoins {
     /// Replaces the member at the joining node's address with that node, under a new id. `cluster_id` is the node's
     /// configured cluster id, or empty.
-    pub(super) async fn admit_replacement(
+    pub(crate) async fn admit_replacement(
         &self,
         join: Join,
         cluster_id: &str,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::replica::Replica;
+use super::divergence;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::health::alarms::Kind;
 use crate::host::blocking_io;
@@ -15,7 +15,7 @@ use crate::integrity::effects::Query;
 use crate::integrity::quarantine::Fault;
 use crate::integrity::{Request, ask};
 use crate::membership::change::ChangeError;
-use crate::node::divergence;
+use crate::node::member::replica::Replica;
 use crate::state_machine::{SnapshotStore, attempts};
 use crate::types::NodeId;
 
@@ -26,15 +26,15 @@ const MAX_BACKOFF_STEPS: u32 = 3;
 /// A leader without a successor begins its repair after this time.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) struct Repair {
-    pub(super) replica: Arc<Replica>,
-    pub(super) keeper: SnapshotStore,
-    pub(super) participant: Arc<Participant>,
+pub(crate) struct Repair {
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) keeper: SnapshotStore,
+    pub(crate) participant: Arc<Participant>,
 }
 
 impl Repair {
     /// Takes the storage out of service, also across a restart, until it has the content of one of `sources`.
-    pub(super) async fn diverged(&self, detail: String, sources: Vec<NodeId>) {
+    pub(crate) async fn diverged(&self, detail: String, sources: Vec<NodeId>) {
         let (fault, data_dir) =
             (Fault::diverged(detail, sources), self.replica.config.load().node.data_dir.clone());
         let noted = fault.clone();
@@ -45,7 +45,7 @@ impl Repair {
     }
 
     /// Starts the rebuild that an operator has asked for.
-    pub(super) async fn request(&self, source: NodeId) -> Result<(), ChangeError> {
+    pub(crate) async fn request(&self, source: NodeId) -> Result<(), ChangeError> {
         if source == self.replica.id {
             return Err(ChangeError::Refused("the source must be another member".to_owned()));
         }
@@ -59,7 +59,7 @@ impl Repair {
         Ok(())
     }
 
-    pub(super) async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let repairs = metrics::counter!("raft_proxy_storage_repairs_total");
         metrics::counter!("raft_proxy_forwarded_reads_total").increment(0);
         let (mut repaired, mut relapses) = (None::<Instant>, 0);

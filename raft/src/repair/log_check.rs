@@ -5,26 +5,26 @@
 
 use std::sync::Arc;
 
-use super::replica::Replica;
-use super::resignation::Resignation;
+use super::rejoin::longer_log;
+use super::{conflict, refusal};
 use crate::failure;
 use crate::health::alarms::{Alarms, Kind};
 use crate::node::error::StartError;
-use crate::node::rejoin::longer_log;
-use crate::node::{conflict, refusal};
+use crate::node::member::replica::Replica;
+use crate::node::member::resignation::Resignation;
 use crate::server::inbound::{OtherHistory, ShorterLog};
 use crate::types::{LogId, Vote};
 
 /// Checks a leader's requests against the local log, and exits the process on a contradiction.
-pub(super) struct Refusal {
-    pub(super) replica: Arc<Replica>,
-    pub(super) alarms: Arc<Alarms>,
-    pub(super) resignation: Arc<Resignation>,
+pub(crate) struct Refusal {
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) alarms: Arc<Alarms>,
+    pub(crate) resignation: Arc<Resignation>,
 }
 
 impl Refusal {
     /// Checks that the log still holds the `matched` entries that this node has acknowledged.
-    pub(super) fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
+    pub(crate) fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
         // A received snapshot is applied before the log is purged up to it.
         let applied = self.replica.applied();
         let end = self.replica.log.last_log_id().max(applied).map_or(0, |last| last.index);
@@ -38,7 +38,7 @@ impl Refusal {
     }
 
     /// Checks that the leader's `entries` agree with what this node has committed.
-    pub(super) fn check_history(
+    pub(crate) fn check_history(
         &self,
         leader: Vote,
         entries: &mut dyn Iterator<Item = LogId>,
@@ -63,7 +63,7 @@ impl Refusal {
     }
 
     /// Records that this node's data contradicts its cluster, and exits the process.
-    pub(super) fn refuse(&self, error: StartError) {
+    pub(crate) fn refuse(&self, error: StartError) {
         if !self.alarms.is_raised(Kind::Refused) {
             refusal::note(&self.replica.config.load().node.data_dir, &error);
             self.exit_with(error);

@@ -9,8 +9,8 @@ use std::path::Path;
 
 use adapter::durable_file;
 
-use super::error::StartError;
 use crate::integrity::quarantine::Fault;
+use crate::node::error::StartError;
 use crate::types::NodeId;
 
 /// Marks a storage that has diverged and is not rebuilt yet. It says how that was found, and on a second line which
@@ -18,7 +18,7 @@ use crate::types::NodeId;
 pub(super) const NOTE: &str = "diverged";
 
 /// Each other voter's digests after the requested entries, in request order; `None` where unknown.
-pub(super) type Answers = BTreeMap<NodeId, Vec<Option<u64>>>;
+pub(crate) type Answers = BTreeMap<NodeId, Vec<Option<u64>>>;
 
 /// The result of comparing digests.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(crate) enum Verdict {
 
 /// Compares this node's digests, in ascending index order, with those of other voters. `voters` is the total number of
 /// voters, including this node if it is one.
-pub(super) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize) -> Verdict {
+pub(crate) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize) -> Verdict {
     let mut verdict = Verdict::Equal;
     for (place, (index, mine)) in own.iter().enumerate() {
         let Some(mine) = *mine else { continue };
@@ -63,7 +63,7 @@ pub(super) fn note(data_dir: &Path, fault: &Fault) -> io::Result<()> {
 }
 
 /// The divergence that is recorded.
-pub(super) fn noted(data_dir: &Path) -> Result<Option<Fault>, StartError> {
+pub(crate) fn noted(data_dir: &Path) -> Result<Option<Fault>, StartError> {
     let note = data_dir.join(NOTE);
     let text = match std::fs::read(&note) {
         Ok(text) => String::from_utf8_lossy(&text).into_owned(),

@@ -10,14 +10,15 @@ use adapter::{Adapter, Location, OpenError, durable_file};
 use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
-use super::enrollment::EnrollmentKind;
-use super::error::StartError;
-use super::opening::{self, index_after};
+use super::rebuild::is_corruption;
 use super::replacement::failed;
 use crate::host;
 use crate::integrity::fetch::{self, Wanted};
 use crate::log_store::LogStore;
 use crate::network::peers::Peers;
+use crate::node::enrollment::EnrollmentKind;
+use crate::node::error::StartError;
+use crate::node::opening::{self, index_after};
 use crate::state_machine::files::{self, Files};
 use crate::state_machine::{self, attempts};
 use crate::types::{LogId, NodeId};
@@ -38,17 +39,15 @@ pub fn open_storage(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenErro
 }
 
 /// Whether a sound snapshot would let the node start.
-pub(super) fn may_cure(error: &StartError) -> bool {
+pub(crate) fn may_cure(error: &StartError) -> bool {
     match error {
-        StartError::StateMachine(state_machine::OpenError::Restore(error)) => {
-            state_machine::is_corruption(error)
-        }
+        StartError::StateMachine(state_machine::OpenError::Restore(error)) => is_corruption(error),
         other => matches!(other, StartError::Gap { .. }),
     }
 }
 
 /// Waits until a peer has supplied a snapshot from which the log continues. Returns `cause` if no peer is known.
-pub(super) async fn snapshot(
+pub(crate) async fn snapshot(
     config: &ClusterConfig,
     (id, cluster_id, how): (NodeId, &str, &EnrollmentKind),
     log: &mut LogStore,
@@ -79,7 +78,7 @@ pub(super) async fn snapshot(
 }
 
 /// Removes the uncommitted end of a log that does not lead to a peer's snapshot, as openraft does when it installs one.
-pub(super) async fn drop_superseded(log: &mut LogStore, snapshot: Option<LogId>) -> Result<(), StartError> {
+pub(crate) async fn drop_superseded(log: &mut LogStore, snapshot: Option<LogId>) -> Result<(), StartError> {
     let purged = log.get_log_state().await.map_err(StartError::raft)?.last_purged_log_id;
     let uncommitted = index_after(log.committed().max(purged));
     let Some(snapshot) = snapshot.filter(|snapshot| snapshot.index >= uncommitted) else { return Ok(()) };
