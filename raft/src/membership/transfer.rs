@@ -43,7 +43,7 @@ use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
 /// The time for in-flight writes to complete and for the target to catch up. Clients wait meanwhile.
-const QUIET_TIMEOUT: Duration = Duration::from_millis(1000);
+const QUIESCE_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The time for voters to store the vote for the target. A late voter is either not needed, or rejects the target until
 /// its lease expires.
 const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(300);
@@ -52,7 +52,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The interval for polling replication progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The two parts of [`QUIET_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
+/// The two parts of [`QUIESCE_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
 /// the target's acknowledgements.
 const FORCED_TIMEOUTS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
 /// A withdrawal lasts at most this many times `raft.election_timeout_max`. The first election takes up to two.
@@ -204,11 +204,11 @@ impl<C: Consensus> Transfer<C> {
         let began = Instant::now();
         let _paused = self.begin();
         let (drain, catch_up) = match manner {
-            TransferMode::Orderly => (QUIET_TIMEOUT, QUIET_TIMEOUT),
+            TransferMode::Orderly => (QUIESCE_TIMEOUT, QUIESCE_TIMEOUT),
             TransferMode::Forced => FORCED_TIMEOUTS,
         };
-        let quiet = timeout_at(began + drain, self.proposer.quiesce()).await;
-        if quiet.is_err() && manner == TransferMode::Orderly && !self.has_applied_more(target).await {
+        let quiesce_guard = timeout_at(began + drain, self.proposer.quiesce()).await;
+        if quiesce_guard.is_err() && manner == TransferMode::Orderly && !self.has_applied_more(target).await {
             return Err(TransferError::TimedOut);
         }
         while self.lag(target)? > 0 {

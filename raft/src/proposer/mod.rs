@@ -131,7 +131,7 @@ pub(crate) struct Proposer<C> {
 }
 
 /// Blocks local proposals while it is held.
-pub(crate) struct LogLimiter {
+pub(crate) struct QuiesceGuard {
     _entries: Option<OwnedSemaphorePermit>,
     _uploads: Option<OwnedRwLockWriteGuard<()>>,
 }
@@ -298,10 +298,10 @@ impl<C: Consensus> Proposer<C> {
     }
 
     /// Waits for all locally proposed entries, and blocks new ones until the returned guard is dropped.
-    pub(crate) async fn quiesce(&self) -> LogLimiter {
+    pub(crate) async fn quiesce(&self) -> QuiesceGuard {
         let all = u32::try_from((self.limits)().max_inflight_entries.max(1)).unwrap_or(u32::MAX);
         let entries = Arc::clone(&self.entries).acquire_many_owned(all * PERMITS_PER_SLOT).await.ok();
-        LogLimiter { _entries: entries, _uploads: self.consensus.hold_uploads().await }
+        QuiesceGuard { _entries: entries, _uploads: self.consensus.hold_uploads().await }
     }
 
     /// Whether no group is queued or in flight.
