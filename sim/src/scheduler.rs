@@ -2,7 +2,7 @@
 //!
 //! turmoil cannot pause a host. So its hosts are only the machines' kernels, and each process has one of these.
 
-#![allow(unexpected_cfgs, reason = "`tokio_unstable` is set by scripts/test-env")]
+#![allow(unexpected_cfgs, reason = "`tokio_unstable` is set in .cargo/config.toml")]
 
 use std::io;
 
