@@ -23,7 +23,8 @@ mod workload;
 mod world;
 
 pub use nemesis::KINDS;
-pub use scenario::{Options, Report, run};
+pub use nemesis::script::Script;
+pub use scenario::{Options, Report, run, run_script};
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

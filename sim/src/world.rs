@@ -202,6 +202,11 @@ impl World {
         &self.slots[slot].machine.disk
     }
 
+    /// The last index of the log on a slot's disk, synced or not.
+    pub(crate) fn last_written(&self, slot: usize) -> u64 {
+        self.disk(slot).with_log(|log| log.last()).map_or(0, |last| last.index)
+    }
+
     pub(crate) fn impair(&self, slot: usize, condition: Condition) {
         self.disk(slot).condition.send_replace(condition);
     }

@@ -6,10 +6,12 @@
 //! | [`operator`] | transfers, membership changes and snapshots |
 //! | [`data`] | members that come back with lost, old or corrupt data |
 //! | [`storm`] | short, overlapping faults that need not spare a majority |
+//! | [`script`] | faults that are constructed step by step |
 
 mod data;
 mod links;
 mod operator;
+pub(crate) mod script;
 pub(crate) mod storm;
 
 use std::sync::atomic::Ordering;

@@ -87,22 +87,25 @@ pub(super) fn snapshot(world: &World, slot: usize) {
 pub(super) fn outrun(world: &mut World, slot: usize) -> Ending {
     world.crash(slot);
     // The node's status can lag behind the entries that it has acknowledged.
-    let had = world.disk(slot).with_log(|log| log.last()).map_or(0, |last| last.index);
+    let had = world.last_written(slot);
     Ending::last(move |world| {
-        world.until("the log to be purged", |world| {
-            // A node that is joining meanwhile may become the leader.
-            let mut keeping: Vec<usize> = (0..MACHINES).filter(|other| *other != slot).collect();
-            keeping.retain(|other| {
-                world
-                    .status(*other)
-                    .is_some_and(|status| status.purged <= had && status.role != Role::Removed)
-            });
-            keeping.iter().for_each(|other| snapshot(world, *other));
-            world.sleep(5 * RETRY)?;
-            Ok(keeping.is_empty().then_some(()))
-        })?;
+        purge_past(world, slot, had)?;
         world.start(slot)?;
         let installed = |world: &mut World| Ok(world.status(slot).filter(|status| status.snapshot > had));
         world.until("a node to install a snapshot", installed).map(drop)
+    })
+}
+
+/// Takes snapshots until all nodes but the one in `slot` have purged the entry after `index`.
+pub(super) fn purge_past(world: &mut World, slot: usize, index: u64) -> Result<()> {
+    world.until("the log to be purged", |world| {
+        // A node that is joining meanwhile may become the leader.
+        let mut keeping: Vec<usize> = (0..MACHINES).filter(|other| *other != slot).collect();
+        keeping.retain(|other| {
+            world.status(*other).is_some_and(|status| status.purged <= index && status.role != Role::Removed)
+        });
+        keeping.iter().for_each(|other| snapshot(world, *other));
+        world.sleep(5 * RETRY)?;
+        Ok(keeping.is_empty().then_some(()))
     })
 }

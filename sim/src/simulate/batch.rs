@@ -9,6 +9,8 @@ use std::thread;
 use std::time::Duration;
 
 use checker::plan::Kind;
+use clap::ValueEnum;
+use sim::Script;
 
 use crate::bugs::Planted;
 
@@ -20,6 +22,7 @@ pub(crate) struct Batch {
     pub(crate) jobs: usize,
     /// Empty for all.
     pub(crate) kinds: Vec<Kind>,
+    pub(crate) script: Option<Script>,
     pub(crate) bug: Option<Planted>,
 }
 
@@ -61,8 +64,10 @@ impl Batch {
     fn arguments(&self, seed: u64) -> Vec<String> {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         let kinds = (!kinds.is_empty()).then(|| format!("--kinds={}", kinds.join(",")));
+        let script = self.script.and_then(|script| script.to_possible_value());
+        let script = script.map(|script| format!("--script={}", script.get_name()));
         let bug = self.bug.map(|planted| format!("--bug={}", planted.name));
-        [format!("--seed={seed}")].into_iter().chain(kinds).chain(bug).collect()
+        [format!("--seed={seed}")].into_iter().chain(kinds).chain(script).chain(bug).collect()
     }
 
     fn outcome(&self, seed: u64) -> Outcome {

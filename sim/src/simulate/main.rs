@@ -34,6 +34,9 @@ struct Arguments {
     /// The faults of the planned rounds, separated by commas [default: all].
     #[arg(long, value_delimiter = ',')]
     kinds: Vec<Kind>,
+    /// Inject this scripted fault instead of random ones.
+    #[arg(long, conflicts_with = "kinds")]
+    script: Option<sim::Script>,
     /// Switch on a planted bug.
     #[arg(long, value_parser = bugs::parser())]
     bug: Option<Planted>,
@@ -46,9 +49,9 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let Arguments { seed, seeds, first, jobs, kinds, bug, planted, log } = Arguments::parse();
+    let Arguments { seed, seeds, first, jobs, kinds, script, bug, planted, log } = Arguments::parse();
     let jobs = jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-    let batch = Batch { seeds: first..first.saturating_add(seeds), jobs: jobs.max(1), kinds, bug };
+    let batch = Batch { seeds: first..first.saturating_add(seeds), jobs: jobs.max(1), kinds, script, bug };
     let passed = match seed {
         Some(seed) => run_one(&batch, seed, log),
         None if planted => bugs::find_all(batch),
@@ -60,7 +63,11 @@ fn main() -> ExitCode {
 /// The journal is indented, and the verdict is not.
 fn run_one(batch: &Batch, seed: u64, log: bool) -> bool {
     let kinds = if batch.kinds.is_empty() { sim::KINDS.to_vec() } else { batch.kinds.clone() };
-    let report = sim::run(&sim::Options { seed, kinds, bug: batch.bug.map(|planted| planted.bug), log });
+    let options = sim::Options { seed, kinds, bug: batch.bug.map(|planted| planted.bug), log };
+    let report = match batch.script {
+        Some(script) => sim::run_script(&options, script),
+        None => sim::run(&options),
+    };
     report.journal.iter().for_each(|line| println!(" {line}"));
     let summary = format!("seed {seed}, trace {:016x}, {:.1?}", report.trace, report.elapsed);
     match &report.verdict {
