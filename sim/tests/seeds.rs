@@ -2,11 +2,22 @@
 
 #![cfg(test)]
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The simulator in `BIN_DIR`, which holds an optimized build, or else the one that Cargo built for this test.
+fn simulator() -> PathBuf {
+    match std::env::var_os("BIN_DIR").filter(|directory| !directory.is_empty()) {
+        Some(directory) => Path::new(&directory).join("simulate"),
+        None => env!("CARGO_BIN_EXE_simulate").into(),
+    }
+}
 
 /// Runs the simulator and returns whether it passed, with its output.
 fn simulate(arguments: &str) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output().unwrap();
+    let simulator = simulator();
+    let output = Command::new(&simulator).args(arguments.split(' ')).output();
+    let output = output.unwrap_or_else(|error| panic!("cannot run {}: {error}", simulator.display()));
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
@@ -24,16 +35,37 @@ fn one_seed_gives_one_trace() {
     assert!(trace(&runs[0]) != trace(&runs[1]) && trace(&runs[1]) != trace(&runs[2]));
 }
 
-#[test]
-fn a_range_of_seeds_passes() {
-    let (passed, printed) = simulate("--seeds=160 --jobs=1");
-    assert!(passed && printed == "160 seeds passed, 0 failed\n", "{printed}");
+/// Defines tests that each run twenty seeds, from the given one, with the same further arguments.
+macro_rules! twenty_seeds_each {
+    ($arguments:literal; $($name:ident: $first:literal,)+) => {$(
+        #[test]
+        fn $name() {
+            let (passed, printed) = crate::simulate(&format!("--first={} --seeds=20 {}", $first, $arguments));
+            assert!(passed && printed == "20 seeds passed, 0 failed\n", "{printed}");
+        }
+    )+};
 }
 
-#[test]
-fn a_majority_makes_progress_beside_a_node_with_slow_links() {
-    let (passed, printed) = simulate("--seeds=40 --jobs=1 --kinds=slow");
-    assert!(passed, "{printed}");
+mod a_range_of_seeds_passes {
+    twenty_seeds_each! {
+        "--jobs=1";
+        seeds_1_to_20: 1,
+        seeds_21_to_40: 21,
+        seeds_41_to_60: 41,
+        seeds_61_to_80: 61,
+        seeds_81_to_100: 81,
+        seeds_101_to_120: 101,
+        seeds_121_to_140: 121,
+        seeds_141_to_160: 141,
+    }
+}
+
+mod a_majority_makes_progress_beside_a_node_with_slow_links {
+    twenty_seeds_each! {
+        "--jobs=1 --kinds=slow";
+        seeds_1_to_20: 1,
+        seeds_21_to_40: 21,
+    }
 }
 
 #[test]
@@ -49,15 +81,18 @@ fn a_planted_bug_fails_and_the_printed_command_replays_it() {
 /// The node crashes after it has acknowledged entries that its status does not show yet.
 #[test]
 fn the_snapshot_fault_purges_past_every_acknowledged_entry() {
-    let (passed, printed) = simulate("--seed=15817");
-    assert!(passed, "{printed}");
+    let (passed, printed) = simulate("--seed=1 --script=lagging-status");
+    assert!(passed && printed.contains("reached: the status lacks an acknowledged entry"), "{printed}");
 }
 
 /// The node crashes while its vote waits behind a snapshot installation.
 #[test]
 fn a_reported_term_survives_a_crash() {
-    let (passed, printed) = simulate("--seed=12426");
-    assert!(passed, "{printed}");
+    let (passed, printed) = simulate("--seed=1 --script=unsaved-vote");
+    assert!(
+        passed && printed.contains("reached: the follower accepts a leader whose term it has not saved"),
+        "{printed}"
+    );
 }
 
 #[test]
