@@ -15,7 +15,6 @@ mod monitoring;
 mod newcomer;
 mod protected;
 mod refusals;
-mod released_paths;
 mod reload;
 mod slips;
 mod source_rules;
