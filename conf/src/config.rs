@@ -16,6 +16,8 @@ use crate::redis_parameters::InertParameters;
 use crate::tls::Tls;
 
 /// Everything a node needs to know to start.
+///
+/// This struct and its sections gain no fields. New options are stored in [`Self::extensions`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterConfig {
     /// The paths in options such as `cluster.secret_file`, by the option's name.

@@ -651,7 +651,7 @@ pub static OPTIONS: &[ConfigOption] = &[
     live!("redis" "parameters", "name=value", "Redis parameters without an equivalent option", List,
         "Values that were set with CONFIG SET and that CONFIG GET returns under their Redis names. They have no effect.",
         |c| c.redis.parameters.to_string(),
-        |c, t| put(&mut c.redis.parameters, InertParameters::parse(t))),
+        |c, t| put(&mut c.redis.parameters.values, InertParameters::parse(t).map(|parsed| parsed.values))),
     live!("log" "level", "levels", "error, warn, info; also by target, as in info,openraft=warn", Text,
         "The log level.",
         |c| c.log.level.clone(),

@@ -5,23 +5,28 @@ use std::fmt;
 
 use super::{Parameter, by_name};
 use crate::expected::Expected;
+use crate::extensions::Extensions;
 
 /// The non-default values of Redis parameters that have no effect, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct InertParameters(BTreeMap<&'static str, String>);
+pub struct InertParameters {
+    pub(crate) values: BTreeMap<&'static str, String>,
+    /// Unrelated to the parameters; [`crate::extensions`] explains why it is here.
+    pub(crate) extensions: Extensions,
+}
 
 impl InertParameters {
     /// The value of a parameter.
     pub fn value(&self, parameter: &Parameter) -> &str {
-        self.0.get(parameter.name).map_or(parameter.value, String::as_str)
+        self.values.get(parameter.name).map_or(parameter.value, String::as_str)
     }
 
     /// Remembers a value that [`Parameter::read`] has returned.
     pub fn set(&mut self, parameter: &'static Parameter, value: String) {
         if value == parameter.value {
-            self.0.remove(parameter.name);
+            self.values.remove(parameter.name);
         } else {
-            self.0.insert(parameter.name, value);
+            self.values.insert(parameter.name, value);
         }
     }
 
@@ -51,7 +56,7 @@ impl InertParameters {
 
 impl fmt::Display for InertParameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, (name, value)) in self.0.iter().enumerate() {
+        for (index, (name, value)) in self.values.iter().enumerate() {
             let comma = if index > 0 { "," } else { "" };
             write!(f, "{comma}{name}={}", value.replace('%', "%25").replace(',', "%2C"))?;
         }

@@ -1,0 +1,53 @@
+//! The values of options that have no field in a released struct.
+//!
+//! [`ClusterConfig`] and its sections are exhaustive, so a new field would break callers. The values must still be
+//! inside it, because the option table, [`Live`](crate::Live) and `raft` receive nothing else. They are kept in a private
+//! field of `redis.parameters`, the only part that can gain a field of any type.
+
+use crate::config::ClusterConfig;
+
+/// The options that have no field in a section of [`ClusterConfig`]. See `docs/rust-api.md` for how to add one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Extensions {
+    #[cfg(test)]
+    probe: bool,
+}
+
+impl ClusterConfig {
+    /// The options that have no field in a section.
+    pub fn extensions(&self) -> &Extensions {
+        &self.redis.parameters.extensions
+    }
+
+    /// Changes the options that have no field in a section. Assigning to `redis` or `redis.parameters` replaces them.
+    pub fn extensions_mut(&mut self) -> &mut Extensions {
+        &mut self.redis.parameters.extensions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Live;
+    use crate::options::OPTIONS;
+
+    #[test]
+    fn extensions_are_copied_and_compared_with_the_configuration() {
+        let mut config = ClusterConfig::default();
+        config.extensions_mut().probe = true;
+        assert_ne!(config, ClusterConfig::default());
+        assert!(Live::from(&config).load().extensions().probe);
+    }
+
+    #[test]
+    fn no_other_option_shows_or_resets_an_extension() {
+        let mut config = ClusterConfig::default();
+        config.extensions_mut().probe = true;
+        for option in OPTIONS {
+            assert_eq!((option.get)(&config), option.default(), "{}", option.name());
+            assert!((option.set)(&mut config, &option.default()).is_ok(), "{}", option.name());
+            assert!(config.extensions().probe, "{}", option.name());
+        }
+    }
+}
