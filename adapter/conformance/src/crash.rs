@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use adapter_api::OpenError;
@@ -17,7 +17,9 @@ use crate::{Checked, Violation, require, seeded};
 const DIRECTORY: &str = "CONFORMANCE_CRASH_DIRECTORY";
 /// Precedes the number of a synced batch in the child's output.
 const SYNCED: &str = "synced batch ";
-const KILLS: usize = 20;
+const KILLS: u32 = 20;
+/// The shortest time over which the kills are spread.
+const MIN_SPREAD: Duration = Duration::from_millis(20);
 
 /// Repeatedly kills a process that writes to the map, and checks what survives. `open` is as for
 /// [`check_map`](crate::check_map).
@@ -29,8 +31,9 @@ pub fn check_map_crashes<M: ByteMap>(open: impl Fn(&Path) -> Result<M, OpenError
         return write_until_killed(&open(directory.as_ref())?);
     }
     let (directory, mut random) = (tempfile::tempdir()?, seeded());
-    for _ in 0..KILLS {
-        let synced = kill_writer(directory.path(), Duration::from_micros(random.random_range(0..20_000)))?;
+    for kill in (0..KILLS).rev() {
+        let fraction = (f64::from(kill) + random.random::<f64>()) / f64::from(KILLS);
+        let synced = kill_writer(directory.path(), fraction)?;
         let map = open(directory.path())?;
         let last = last_batch(&*map.view()?)?;
         require("synced batches survive a crash", last >= synced, || {
@@ -52,8 +55,9 @@ fn write_until_killed(map: &impl ByteMap) -> Checked {
     Ok(())
 }
 
-/// Starts a writer and kills it `delay` after its first sync. Returns the last batch that it has reported as synced.
-fn kill_writer(directory: &Path, delay: Duration) -> Checked<u32> {
+/// Starts a writer and kills it at a `fraction` of the time between two syncs, so that the kills reach every batch of a
+/// slow map too. Returns the last batch that it has reported as synced.
+fn kill_writer(directory: &Path, fraction: f64) -> Checked<u32> {
     // The test harness names a test's thread after the test.
     let mut child = Command::new(env::current_exe()?)
         .args(["--exact", thread::current().name().unwrap_or_default(), "--include-ignored", "--nocapture"])
@@ -66,9 +70,14 @@ fn kill_writer(directory: &Path, delay: Duration) -> Checked<u32> {
         .into_iter()
         .flat_map(|output| BufReader::new(output).lines().map_while(Result::ok));
     let mut synced = lines.filter_map(|line| line.strip_prefix(SYNCED)?.parse().ok());
-    let first = synced.next();
-    thread::sleep(delay);
+    let (first, start) = (synced.next(), Instant::now());
+    let second = synced.next();
+    thread::sleep(start.elapsed().max(MIN_SPREAD).mul_f64(fraction));
     child.kill()?;
     child.wait()?;
-    Ok(synced.last().or(first).ok_or_else(|| io::Error::other("the child process has synced no batch"))?)
+    Ok(synced
+        .last()
+        .or(second)
+        .or(first)
+        .ok_or_else(|| io::Error::other("the child process has synced no batch"))?)
 }
