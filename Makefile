@@ -16,9 +16,9 @@ REPORTS = $(CARGO_TARGET_DIR)/reports
 CLIENTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules
 
 # Optimized, with assertions: for load, timing and simulation.
-CARGO_OPTIMIZED = scripts/cargo-optimized
+CARGO_OPTIMIZED = scripts/test-env scripts/optimized cargo
 OPTIMIZED_DIR = $(CARGO_TARGET_DIR)/optimized/debug
-RUN_TIERS = env $(CLIENTS) BIN_DIR=$(OPTIMIZED_DIR) scripts/test-env scripts/tiers.py run
+RUN_TIERS = env $(CLIENTS) scripts/test-env scripts/tiers.py run
 RUN_TESTS = $(RUN_TIERS) test,test-all
 
 PREFIX ?= /usr/local
@@ -176,7 +176,7 @@ test-console: console-tools
 
 lint: python node
 	cargo fmt --all --check
-	shellcheck .ci/run $(filter-out %.py %.sh,$(wildcard scripts/*))
+	shellcheck .ci/run $(filter-out %.py %.sh %/released-api,$(wildcard scripts/*))
 	$(PYTHON_ENV)/bin/ruff check --no-cache scripts
 	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null scripts
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
@@ -187,7 +187,7 @@ lint: python node
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
 	RUSTDOCFLAGS='--deny warnings' $(CARGO) doc --locked --workspace --no-deps --document-private-items
 
-.PHONY: t test-commands test-all test-rest optimized
+.PHONY: t test-commands test-all test-rest
 
 t: deps-test
 	@$(CLIENTS) scripts/test-env scripts/test-target "$(P)" $(T)
@@ -212,16 +212,13 @@ test-rest:
 	@mkdir -p $(REPORTS)
 	@$(PHASE) 'set up clients and linters' $(SUBMAKE) servers python node console-tools
 	@$(PHASE) 'linters' $(SUBMAKE) lint
-	@$(PHASE) 'compile optimized servers' $(SUBMAKE) optimized
+	@$(PHASE) 'compile optimized' $(RUN_TIERS) test-all --no-run
 	@TEST_LOG=$(REPORTS)/test-all $(PHASE) 'remaining tests' $(RUN_TIERS) test-all
 	@$(PHASE) 'walk-throughs' scripts/check-walkthroughs $(OPTIMIZED_DIR)/raft-proxy
 	@echo 'Time by phase:' && cat $(PHASE_LOG)
 	@scripts/test-env scripts/tiers.py check $(REPORTS)/test $(REPORTS)/test-all
 
-optimized: deps-build
-	$(CARGO_OPTIMIZED) build --locked --workspace $(addprefix --bin ,raft-proxy raft-proxy-redb counted-proxy kiwi-stand-in simulate)
-
-unit: servers python node optimized
+unit: servers python node
 	$(RUN_TESTS) $(TESTS)
 
 # The previous release, and 80ee39d, whose replicas can diverge.
@@ -232,7 +229,8 @@ test-upgrade: deps-test
 	@for commit in $(RELEASES); do \
 	  [ -d $(RELEASES_DIR)/$$commit ] || $(PHASE) "compile $$commit" scripts/build-release $$commit $(RELEASES_DIR) || exit 1; \
 	done
-	scripts/test-env scripts/tiers.py run test-upgrade --test-threads 1 $(TESTS)
+	names=$$(scripts/test-env scripts/tiers.py list test-upgrade) && \
+	  scripts/test-env scripts/test-target tests::replication --run-ignored only --test-threads 1 $$names
 
 test-plugin: deps-build
 	scripts/check-plugin
@@ -242,7 +240,7 @@ failover: export ROUNDS ?= 5
 failover: export FAULTS ?= 200
 failover: export JOB_RATE ?= 5
 failover: export ENGINES ?= embedded
-failover: python node optimized
+failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
 
 # The long form of the migration that `make test-all` runs with 300 kB. It needs three times its size in memory.
@@ -252,14 +250,14 @@ drill: export DRILL_MB ?= 2048
 drill: export DRILL_MAX_PAUSE_MS ?= 2000
 drill: export ENGINES ?= embedded
 drill: build servers
-	BIN_DIR=$(OPTIMIZED_DIR) RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/release/raft-proxy \
+	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/release/raft-proxy \
 	  $(CARGO_OPTIMIZED) test --locked --workspace --test interop -- --include-ignored --nocapture follow::drill::
 
 # Exports to, and replicates into, Debian's Redis and each other minor version on conda-forge. It needs conda.
 VERSIONS ?= redis-6.2 redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1
 VERSIONS_DIR ?= $(HOME)/.cache/kiwi-raft/versions
 .PHONY: test-versions
-test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test-all optimized
+test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test-all
 	SERVERS='$^' $(RUN_TESTS) --run-ignored all export::versions::
 
 $(VERSIONS_DIR)/%:
@@ -270,14 +268,14 @@ $(VERSIONS_DIR)/%:
 test-kiwi drill-kiwi: export ENGINES = kiwi
 test-kiwi drill-kiwi: export KIWI_BIN := $(abspath $(KIWI_BIN))
 REQUIRE_KIWI = @[ -x "$$KIWI_BIN" ] || { echo 'Set KIWI_BIN to the path of a Kiwi binary.' >&2; exit 2; }
-test-kiwi: python node servers optimized
+test-kiwi: python node servers
 	$(REQUIRE_KIWI)
 	$(RUN_TESTS) -E 'package(tests) & test(/^(adopt|backup|eviction|export|follow|import|json|kiwi|vector_sets)::/)'
 	$(MAKE) prove PROVE='--engine kiwi $(PROVE)'
 
 # Prints the times and the disk use of adoption, a rebuild and detaching.
 drill-kiwi: export DRILL_MB ?= 1000
-drill-kiwi: deps-test-all optimized
+drill-kiwi: deps-test-all
 	$(REQUIRE_KIWI)
 	TEST_PROFILE=prove $(RUN_TESTS) --no-capture kiwi::drill::
 
@@ -285,14 +283,13 @@ drill-kiwi: deps-test-all optimized
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
 .PHONY: test-s3
 test-s3: export WEED = $(SEAWEEDFS)/bin/weed
-test-s3: deps-test-all optimized
+test-s3: deps-test-all
 	@[ -x $(WEED) ] || scripts/conda-install $(SEAWEEDFS) seaweedfs
 	$(RUN_TESTS) --run-ignored all -E 'test(/^backup::scheduled::s3::/)'
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
-stress: deps-test-all optimized
-	names=$$(scripts/test-env scripts/tiers.py list stress) && BIN_DIR=$(OPTIMIZED_DIR) \
-	  $(CARGO_OPTIMIZED) test --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 --exact $$names
+stress: deps-test-all
+	TEST_PROFILE=prove $(RUN_TIERS) stress --no-capture
 
 # The name in release 0.2.0.
 proof: stress
@@ -306,7 +303,7 @@ prove: $(if $(PROVE),,prove-faults) deps-test-all
 
 .PHONY: prove-faults
 prove-faults: export PROVE_SECONDS ?= 300
-prove-faults: servers deps-test-all optimized
+prove-faults: servers deps-test-all
 	TEST_PROFILE=prove $(RUN_TESTS) --test-threads 1 -E 'binary(replication) & test(/^(partial_faults::full_disk|power|overload|unequal)::/)'
 
 # Prints the command that replays each seed that fails.

@@ -1,22 +1,29 @@
 #!/usr/bin/env python3
 """Selects tests by tier. A tier is a make target, named in `#[ignore = "make TARGET: reason"]`; the default is `test`.
 
-tiers.py run TIER[,TIER] [ARGUMENT...]   runs the tests of these tiers; the arguments go to `cargo nextest run`
+tiers.py run TIER[,TIER] [ARGUMENT...]   runs these tiers, optimized; the arguments go to `cargo nextest run`
 tiers.py list TIER                       prints the names of a tier's tests
 tiers.py check LOG...                    verifies that these runs together passed each test of `make test-all` once
 """
 
+import argparse
 import json
 import os
 import re
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 SCRIPTS = Path(__file__).resolve().parent
+
+# Options of `cargo nextest run` that `cargo nextest list` rejects.
+RUN_OPTIONS = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+RUN_OPTIONS.add_argument("--no-capture", "--nocapture", "--no-run", "--fail-fast", "--no-fail-fast", action="store_true")
+RUN_OPTIONS.add_argument("--test-threads", "-j", "--max-fail", "--retries", "--stress-count", "--stress-duration")
+RUN_OPTIONS.add_argument("--success-output", "--failure-output", "--status-level", "--final-status-level", "--no-tests")
 
 
 class Test(NamedTuple):
@@ -37,12 +44,12 @@ def ignore_reasons(binary: str, names: list[str]) -> dict[str, str]:
     return {name: reasons.get(name, "") for name in names}
 
 
-def all_tests() -> Iterator[Test]:
+def list_tests(filters: Sequence[str] = ("--run-ignored=all",)) -> Iterator[Test]:
     targets = re.findall(r"^([a-z0-9-]+):", (SCRIPTS.parent / "Makefile").read_text(), re.MULTILINE)
     labels = {"manual", *(f"make {target}" for target in targets if target != "test")}
-    listing = json.loads(output("cargo", "nextest", "list", "--locked", "--workspace", "--message-format=json"))
+    listing = json.loads(output("cargo", "nextest", "list", "--locked", "--workspace", "-Tjson", *filters))
     for binary, suite in listing["rust-suites"].items():
-        cases = suite["testcases"]
+        cases = {name: case for name, case in suite["testcases"].items() if case["filter-match"]["status"] == "matches"}
         reasons = ignore_reasons(suite["binary-path"], [name for name in cases if cases[name]["ignored"]])
         for name in cases:
             label, _, reason = reasons.get(name, "make test").partition(": ")
@@ -69,19 +76,31 @@ def select(tests: list[Test], tiers: list[str]) -> list[Test]:
 
 
 def run(tiers: list[str], arguments: list[str]) -> None:
-    tests = list(all_tests())
+    """Optimizing is slow, so this builds only the servers and the targets that have a matching test."""
+    filters = RUN_OPTIONS.parse_known_args(arguments)[1]
     # An explicit `--run-ignored` reaches every tier.
-    if not any(argument.startswith("--run-ignored") for argument in arguments):
-        selected = set(select(tests, tiers))
-        skipped = [test.name for test in tests if test.tier != "test" and test not in selected]
-        separator = [] if "--" in arguments else ["--"]
-        arguments = ["--run-ignored", "all" if "test" in tiers else "only", *arguments, *separator]
-        arguments += [word for name in skipped for word in ("--skip", name)]
-    os.execv(SCRIPTS / "run-tests", ["run-tests", "--workspace", *arguments])
+    if any(argument.startswith("--run-ignored") for argument in arguments):
+        selected = list(list_tests(filters))
+    else:
+        scope = "--run-ignored=all" if "test" in tiers else "--run-ignored=only"
+        tests = list(list_tests([scope, *filters]))
+        selected = select(tests, tiers)
+        skips = [word for test in set(tests) - set(selected) for word in ("--skip", test.name)]
+        arguments = [scope, *arguments, *([] if "--" in arguments else ["--"]), *skips]
+    if not selected:
+        sys.exit("No test matches.")
+    # tests/features/Cargo.toml explains this package.
+    targets = {"--package=features"}
+    for package, _, target in (test.binary.partition("::") for test in selected):
+        targets |= {f"--package={package}", f"--test={target}" if target else "--lib"}
+    if "--package=tests" in targets:
+        servers = ["--bin=raft-proxy", "--bin=raft-proxy-redb", "--bin=kiwi-stand-in"]
+        subprocess.run([SCRIPTS / "optimized", "cargo", "build", "--locked", "--workspace", *servers], check=True)
+    os.execv(SCRIPTS / "optimized", ["optimized", str(SCRIPTS / "run-tests"), *targets, *arguments])
 
 
 def check(logs: list[str]) -> None:
-    tests = list(all_tests())
+    tests = list(list_tests())
     expected = Counter((test.binary, test.name) for test in select(tests, ["test", "test-all"]))
     text = "\n".join(Path(log).read_text(errors="replace") for log in logs)
     passed = Counter(re.findall(r"^ +(?:PASS|LEAK) \[.* (\S+) (\S+)$", text, re.MULTILINE))
@@ -99,7 +118,7 @@ if __name__ == "__main__":
         case ["run", names, *rest]:
             run(names.split(","), rest)
         case ["list", name]:
-            print(*(test.name for test in all_tests() if test.tier == name), sep="\n")
+            print(*(test.name for test in list_tests() if test.tier == name), sep="\n")
         case ["check", *rest]:
             check(rest)
         case _:

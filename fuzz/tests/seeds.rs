@@ -34,6 +34,7 @@ fn mutate(seed: &[u8], rng: &mut SmallRng) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn no_target_fails_on_its_seeds_cut_changed_and_mutated() {
     for (number, target) in fuzz::TARGETS.iter().enumerate() {
         let mut rng = SmallRng::seed_from_u64(number as u64);

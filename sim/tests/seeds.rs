@@ -26,6 +26,7 @@ fn trace(printed: &str) -> &str {
 }
 
 #[test]
+#[ignore = "make test-all: simulation"]
 fn one_seed_gives_one_trace() {
     let runs = [1, 2, 3].map(|seed| {
         let [first, second] = [(); 2].map(|()| simulate(&format!("--seed={seed}")));
@@ -39,6 +40,7 @@ fn one_seed_gives_one_trace() {
 macro_rules! twenty_seeds_each {
     ($arguments:literal; $($name:ident: $first:literal,)+) => {$(
         #[test]
+        #[ignore = "make test-all: simulation"]
         fn $name() {
             let (passed, printed) = crate::simulate(&format!("--first={} --seeds=20 {}", $first, $arguments));
             assert!(passed && printed == "20 seeds passed, 0 failed\n", "{printed}");
@@ -69,6 +71,7 @@ mod a_majority_makes_progress_beside_a_node_with_slow_links {
 }
 
 #[test]
+#[ignore = "make test-all: simulation"]
 fn a_planted_bug_fails_and_the_printed_command_replays_it() {
     let (passed, printed) = simulate("--seeds=10 --jobs=1 --bug=read-before-apply");
     assert!(!passed && printed.contains("PROMISE BROKEN"), "{printed}");
@@ -80,6 +83,7 @@ fn a_planted_bug_fails_and_the_printed_command_replays_it() {
 
 /// The node crashes after it has acknowledged entries that its status does not show yet.
 #[test]
+#[ignore = "make test-all: simulation"]
 fn the_snapshot_fault_purges_past_every_acknowledged_entry() {
     let (passed, printed) = simulate("--seed=1 --script=lagging-status");
     assert!(passed && printed.contains("reached: the status lacks an acknowledged entry"), "{printed}");
@@ -87,6 +91,7 @@ fn the_snapshot_fault_purges_past_every_acknowledged_entry() {
 
 /// The node crashes while its vote waits behind a snapshot installation.
 #[test]
+#[ignore = "make test-all: simulation"]
 fn a_reported_term_survives_a_crash() {
     let (passed, printed) = simulate("--seed=1 --script=unsaved-vote");
     assert!(
@@ -96,6 +101,7 @@ fn a_reported_term_survives_a_crash() {
 }
 
 #[test]
+#[ignore = "make test-all: simulation"]
 fn a_pipeline_that_counts_unacknowledged_entries_is_found() {
     let (found, printed) = simulate("--planted --seeds=40 --jobs=1 --bug=pipeline-counts-sent");
     assert!(found, "{printed}");

@@ -9,6 +9,15 @@
 //!
 //! `--targets` measures the performance [targets] of the storage engine instead.
 
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "like a test, it stops at the first surprise"
+)]
+
 mod chart;
 mod counts;
 mod data;

@@ -14,6 +14,7 @@ fn the_map_survives_crashes() -> Result<(), Violation> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn the_storage_conforms() -> Result<(), Violation> {
     check_storage::<Redb>(Settings::default)
 }

@@ -453,6 +453,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn an_injected_stale_read_is_detected() {
         let (mut changed, mut found) = (0, 0);
         for seed in 0..300 {

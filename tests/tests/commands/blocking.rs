@@ -81,6 +81,7 @@ const SCRIPTS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn blocking_commands_match_redis() {
     engine::on_each(|engine| {
         let settings: &[(&str, &str)] = if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] };
@@ -255,6 +256,7 @@ fn unblock_timeout_and_disconnect_consume_no_element() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
@@ -301,6 +303,7 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn stream_readers_survive_failover_and_fail_when_their_group_is_deleted() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
@@ -363,6 +366,7 @@ fn stream_readers_survive_failover_and_fail_when_their_group_is_deleted() {
 
 /// Producers and consumers run on all nodes, while blocked consumers disconnect and nodes are killed.
 #[test]
+#[ignore = "make test-all: slow"]
 fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
@@ -442,6 +446,7 @@ fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn ten_thousand_waiting_clients_take_little_memory_and_no_time() {
     const CLIENTS: usize = 10_000;
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
@@ -473,6 +478,7 @@ fn ten_thousand_waiting_clients_take_little_memory_and_no_time() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn short_timeout_gets_a_reply_even_if_the_pop_finds_nothing() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();

@@ -12,6 +12,7 @@ use tests::raw::Client;
 const BUSY: &str = "busy applying a long command";
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn reads_probes_status_and_health_name_a_long_command() {
     let settings = [("limits.script_instructions", "1000000000"), ("raft.request_timeout", "1s")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http();

@@ -52,6 +52,7 @@ const SCRIPTS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn commands_rejected_at_the_limit_match_redis() {
     let (redis, solo) = (Stock::start(Flavor::Redis8, &[]), Solo::start(&[]));
     let mut theirs: Vec<Client> = (0..5).map(|_| redis.client()).collect();
@@ -92,6 +93,7 @@ fn a_rejected_exactly_once_transaction_ends_and_can_be_repeated_on_its_connectio
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn overwrites_of_little_live_data_are_never_refused() {
     let solo = Solo::start(&[("limits.max_data_bytes", "30MiB")]);
     let mut client = solo.client();

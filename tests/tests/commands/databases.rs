@@ -178,6 +178,7 @@ fn a_pipeline_may_select_in_its_middle() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn databases_are_equal_on_all_nodes_after_restarts_and_snapshots() {
     engine::on_each(spread);
 }

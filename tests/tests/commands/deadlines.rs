@@ -182,16 +182,19 @@ fn purge(cluster: &Cluster, leader: usize, index: u64) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn node_that_missed_expirations_catches_up_from_the_log() {
     engine::on_each(|engine| come_back(&[engine; 3], false));
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn node_that_missed_expirations_catches_up_from_a_snapshot() {
     engine::on_each(|engine| come_back(&[engine; 3], true));
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn expiry_is_consistent_in_a_cluster_of_mixed_engines() {
     engine::on_each_kiwi(|kiwi| {
         come_back(&[Engine::Embedded, kiwi, kiwi], false);

@@ -332,6 +332,7 @@ fn every_data_command_has_a_rule_and_every_rule_a_command() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn replies_and_data_match_redis() {
     let bench = RefCell::new(Bench::new());
     let config =

@@ -178,6 +178,7 @@ fn check(storage: &dyn Storage, model: &Model, now: u64) -> Result<(), TestCaseE
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn keys_are_gone_at_their_deadline_and_removed_by_the_log_alone() {
     let storages = std::cell::RefCell::new((storage::all(), START));
     let config = ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() };
@@ -215,6 +216,7 @@ fn keys_are_gone_at_their_deadline_and_removed_by_the_log_alone() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_follower_hides_a_due_key_at_once_although_the_log_removes_it_elsewhere() {
     engine::on_each(read_due_keys_at_a_follower);
 }

@@ -65,6 +65,7 @@ fn random_call(chance: &mut SmallRng, now: u64) -> Call {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn all_storages_agree_while_fields_expire() {
     let mut storages = storage::all();
     let seed = tests::seed::seed();
@@ -114,6 +115,7 @@ fn write(port: u16, number: u64, stop: &AtomicBool, done: &AtomicU64) {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn replicas_are_equal_while_fields_expire_under_load_and_through_a_failover() {
     engine::on_each(expire_through_a_failover);
 }

@@ -103,6 +103,7 @@ fn spent(cluster: &Cluster, leader: usize) -> (u64, u64) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_http();
@@ -172,6 +173,7 @@ fn logged_reads_run_only_on_nodes_that_compute_the_reply() {
 struct Told([AtomicU64; 3]);
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn pipelined_read_sees_its_own_write_or_a_newer_one() {
     engine::on_each(own_or_newer);
 }

@@ -309,6 +309,7 @@ fn is_settled(call: &Call) -> bool {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn notifications_of_every_write_command_match_redis() {
     let mut bench = Bench::new();
     let payloads = make_payloads(&mut RedisServer::start().connect(Protocol::Resp2));

@@ -11,6 +11,7 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::raw::Client;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn every_node_returns_the_stored_reply_after_failover_and_flushall() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
@@ -84,6 +85,7 @@ fn insist(ports: &[u16], at: &mut usize, connection: &mut Connection, command: &
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn retried_commands_are_applied_once_across_leader_kills() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();

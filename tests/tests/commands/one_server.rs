@@ -32,6 +32,7 @@ fn pairs_of_nodes() -> impl Iterator<Item = (usize, usize)> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_limiter_that_uses_time_as_its_member_admits_exactly_its_limit() {
     const LIMITER: &str = "if redis.call('ZCARD', KEYS[1]) >= 100 then return 0 end
         local now = redis.call('TIME')
@@ -52,6 +53,7 @@ fn a_limiter_that_uses_time_as_its_member_admits_exactly_its_limit() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn evalsha_finds_an_evaluated_script_and_all_nodes_evict_the_same() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let mut caller = client(&cluster, 0);
@@ -69,6 +71,7 @@ fn evalsha_finds_an_evaluated_script_and_all_nodes_evict_the_same() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_short_blocking_pop_on_a_follower_finds_an_acknowledged_push() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     for (pusher, popper) in pairs_of_nodes() {
@@ -81,6 +84,7 @@ fn a_short_blocking_pop_on_a_follower_finds_an_acknowledged_push() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_blocked_client_is_served_before_the_pushers_next_command() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let cases: [(&str, &[&str]); 7] = [
@@ -106,6 +110,7 @@ fn a_blocked_client_is_served_before_the_pushers_next_command() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn scripts_and_transactions_count_subscribers_and_their_messages_are_not_overtaken() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_shipped(&[engine; 3], &ALL_ON_KIWI);
@@ -131,6 +136,7 @@ fn scripts_and_transactions_count_subscribers_and_their_messages_are_not_overtak
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn subscribers_stop_counting_when_they_or_their_nodes_are_gone() {
     let mut cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let [first, _second, _third] = [0, 1, 2].map(|node| {

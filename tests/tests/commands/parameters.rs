@@ -62,6 +62,7 @@ fn set(client: &mut Client, name: &str, value: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn every_redis_parameter_exists_and_accepts_the_same_values() {
     let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut theirs, mut ours) = (Client::connect(redis.port()), solo.client());

@@ -63,6 +63,7 @@ fn until(cluster: &Cluster, index: usize, line: &str, pattern: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn admin_commands_create_inspect_change_and_leave_a_cluster() {
     let mut cluster = Cluster::prepare(&[], &[]);
     for index in 0..4 {
@@ -203,6 +204,7 @@ fn admin_commands_create_inspect_change_and_leave_a_cluster() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn errors_without_a_majority_distinguish_rejected_from_unknown() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     check(&cluster, 0, &[("SET k v", "+OK")]);

@@ -84,6 +84,7 @@ fn is_settled(call: &tests::differential::Call) -> bool {
 const WAIT_SINCE_7_2: &[&str] = &["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn command_replies_pass_through_scripts_as_in_redis() {
     let (redis, node) = (RedisServer::start_with_databases(16), Solo::start(&[]));
     let (mut theirs, mut ours) = (redis.connect(Protocol::Resp2), node.client());
@@ -283,6 +284,7 @@ const SOURCES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn randomness_time_and_order_are_the_same_on_every_node() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
@@ -306,6 +308,7 @@ fn randomness_time_and_order_are_the_same_on_every_node() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushall() {
     engine::on_each(|engine| {
         let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
@@ -389,6 +392,7 @@ const RUNAWAYS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
@@ -439,6 +443,7 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
 
 /// Each acknowledged script is applied exactly once, and atomically.
 #[test]
+#[ignore = "make test-all: slow"]
 fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();

@@ -40,6 +40,7 @@ fn integers(value: &Value) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn transactions_are_atomic_and_applied_once_across_leader_kills() {
     engine::on_each(transfer);
 }

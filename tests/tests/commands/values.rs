@@ -246,6 +246,7 @@ fn difference(found: &Content, wanted: &Content) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn arbitrary_bytes_round_trip_through_every_type() {
     engine::on_each(|engine| {
         let nodes = RefCell::new((Nodes::start(engine), 0));
@@ -276,6 +277,7 @@ fn arbitrary_bytes_round_trip_through_every_type() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn huge_keys_fields_members_elements_and_values_round_trip() {
     engine::on_each(|engine| {
         let mut nodes = Nodes::start(engine);
@@ -303,6 +305,7 @@ fn huge_keys_fields_members_elements_and_values_round_trip() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn parts_of_long_strings_are_read_and_written() {
     engine::on_each(|engine| {
         let mut nodes = Nodes::start(engine);

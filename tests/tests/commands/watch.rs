@@ -78,6 +78,7 @@ const MOVES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn interleaved_watches_match_redis() {
     engine::on_each(interleave);
 }
@@ -123,6 +124,7 @@ fn watch_detects_expiry() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn watch_detects_a_missing_key_that_is_created_and_deleted() {
     engine::on_each(|engine| {
         let cluster = start(engine);
@@ -150,6 +152,7 @@ fn watch_detects_a_missing_key_that_is_created_and_deleted() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
     let cluster = start(Engine::Embedded);
     cluster.wait_for_newest_version();
@@ -172,6 +175,7 @@ fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn watch_on_a_starting_node_fails_with_a_retryable_error() {
     let mut cluster = start(Engine::Embedded);
     (0..3).for_each(|node| cluster.kill(node));
@@ -182,6 +186,7 @@ fn watch_on_a_starting_node_fails_with_a_retryable_error() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn optimistic_counters_lose_no_increment_across_leader_kills() {
     engine::on_each(count);
 }

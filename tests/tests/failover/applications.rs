@@ -56,6 +56,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(120);
 static MACHINE: Mutex<()> = Mutex::new(());
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn applications_run_unchanged_on_a_follower() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     engine::on_each(run_all);
@@ -79,6 +80,7 @@ fn run_all(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn applications_continue_when_the_leader_is_killed_or_paused() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     for (application, signal) in [

@@ -17,6 +17,7 @@ fn tour(program: &str, script: &str, port: u16) {
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn redis_cli_redis_py_and_redis_rs_work_on_the_leader_and_on_a_follower() {
     engine::on_each(do_tours);
 }
@@ -61,6 +62,7 @@ fn redis_rs(connection: &mut redis::Connection) -> RedisResult<()> {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn redis_benchmark_runs_clean_on_the_leader_and_on_a_follower() {
     engine::on_each(run_redis_benchmark);
 }

@@ -117,6 +117,7 @@ fn through_the_loss_of_a_leader(
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn redis_py_follows_a_failover_and_reads_from_replicas() {
     for routing in ["auto", "redirect"] {
         through_the_loss_of_a_leader(routing, "redis-py", |cluster| {
@@ -128,6 +129,7 @@ fn redis_py_follows_a_failover_and_reads_from_replicas() {
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn ioredis_follows_a_failover_and_reads_from_replicas() {
     for routing in ["auto", "redirect"] {
         through_the_loss_of_a_leader(routing, "ioredis", |cluster| {
@@ -138,6 +140,7 @@ fn ioredis_follows_a_failover_and_reads_from_replicas() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn redis_rs_follows_a_failover_and_reads_from_replicas() {
     for routing in ["auto", "redirect"] {
         through_the_loss_of_a_leader(routing, "redis-rs", |cluster| {

@@ -98,6 +98,7 @@ fn run(
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_killed_leader_is_a_pause_for_the_clients_of_a_follower() {
     engine::on_each(|engine| {
         run(Cluster::start_shipped(&[engine; 3], &[]), SURVIVOR, rounds("FAULTS", 4), |cluster, progress| {
@@ -113,6 +114,7 @@ fn a_killed_leader_is_a_pause_for_the_clients_of_a_follower() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_graceful_restart_of_the_consumers_node_loses_no_job() {
     let mut as_leader = false;
     run(Cluster::start_shipped(&[Engine::Embedded; 3], &[]), 1, rounds("FAULTS", 12), |cluster, progress| {
@@ -128,6 +130,7 @@ fn a_graceful_restart_of_the_consumers_node_loses_no_job() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_deposed_leader_of_five_resolves_its_own_entries() {
     run(Cluster::start_shipped(&[Engine::Embedded; 5], &[]), SURVIVOR, 3, |cluster, progress| {
         if cluster.leader() != SURVIVOR {
@@ -143,6 +146,7 @@ fn a_deposed_leader_of_five_resolves_its_own_entries() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn lost_replies_from_a_healthy_leader_apply_nothing_twice() {
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
     cluster.wait_for_newest_version();

@@ -8,6 +8,7 @@ use tests::raw::Client;
 use tests::solo::is_closed;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_clients() {
     let cluster = Cluster::start_linked(&[Embedded; 3], &[]);
     cluster.wait_for_newest_version();
@@ -83,6 +84,7 @@ fn retryable_replies_distinguish_rejected_from_unknown_and_an_undelivered_job_is
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_follower_without_a_majority_disconnects_the_clients_that_it_keeps_rejecting() {
     let mut cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let leader = cluster.leader();

@@ -375,6 +375,7 @@ fn nodes_whose_addresses_have_all_changed_at_once_find_each_other() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn nodes_started_in_any_order_form_one_cluster() {
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let mut cluster = Cluster::prepare(&THREE, &[]);

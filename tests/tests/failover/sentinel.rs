@@ -177,6 +177,7 @@ fn every_discovery_reply_agrees_on_the_roles() {
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn each_sentinel_client_reads_from_a_follower() {
     let cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.nodes[cluster.leader()].port;

@@ -32,6 +32,7 @@ fn dump(port: u16, key: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_error_rate_holds_and_no_item_is_lost_across_scaling_and_a_restart() {
     let items: Vec<u64> = StdRng::seed_from_u64(1).random_iter().take(35_000).collect();
     let (added, others) = items.split_at(15_000);
@@ -56,6 +57,7 @@ fn the_error_rate_holds_and_no_item_is_lost_across_scaling_and_a_restart() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn filters_work_in_transactions_and_scripts_with_acls_and_notifications() {
     engine::on_each(|engine| {
         let (_cluster, port) = start(&[engine]);
@@ -87,6 +89,7 @@ fn filters_work_in_transactions_and_scripts_with_acls_and_notifications() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn filters_are_exported_only_for_their_own_server_and_are_imported_again() {
     engine::on_each(|engine| {
         let (cluster, port) = start(&[engine]);
@@ -129,6 +132,7 @@ fn filters_are_exported_only_for_their_own_server_and_are_imported_again() {
 
 /// A raft-proxy is the replica with the module.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_gets_every_change_and_one_without_the_module_gets_all_others() {
     let ((_cluster, port), follower) = (start(&[Engine::Embedded]), Solo::start(&[]));
     let plain = Stock::start(Flavor::Redis7, &["--replicaof", "127.0.0.1", &port.to_string()]);
@@ -162,6 +166,7 @@ fn a_replica_gets_every_change_and_one_without_the_module_gets_all_others() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn another_cluster_follows_the_types_of_both_redis_and_valkey() {
     let writes = [
         ("BF.ADD", "a"),

@@ -82,6 +82,7 @@ fn a_denied_command_is_recorded_without_its_values() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn logins_changes_backups_and_rejected_peers_are_recorded_without_secrets() {
     let mut cluster = prepare(2, &[("audit.fsync", "true")]);
     cluster.launch_all();

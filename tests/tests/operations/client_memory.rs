@@ -43,6 +43,7 @@ fn announce(key: &str, bytes: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn partial_large_values_from_many_clients_stay_within_the_limit() {
     // Freed pages go back to the kernel at once, so the resident size is what is in use.
     let grown = growth_from_partial_values(|node| node.env("MIMALLOC_PURGE_DELAY", "0"));
@@ -52,6 +53,7 @@ fn partial_large_values_from_many_clients_stay_within_the_limit() {
 
 /// The allocator keeps freed pages for a second. How many it keeps depends on the sizes and timing of the reads.
 #[test]
+#[ignore = "make test-all: load"]
 fn the_buffers_of_evicted_clients_do_not_accumulate() {
     let grown = growth_from_partial_values(|node| node);
     assert!(grown < 4 * BOUND, "it has grown by {} MiB", grown / MIB);
@@ -112,6 +114,7 @@ fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn ten_thousand_idle_clients_take_12_kb_each() {
     const CLIENTS: usize = 10_000;
     let node = Solo::start(&[("limits.max_clients", "10100")]);
@@ -129,6 +132,7 @@ fn ten_thousand_idle_clients_take_12_kb_each() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn unread_replies_stay_within_the_limit_and_reading_clients_get_all_replies() {
     let node = Solo::start(&[("limits.max_client_memory", "32MiB")]);
     let mut client = node.client();
@@ -157,6 +161,7 @@ fn unread_replies_stay_within_the_limit_and_reading_clients_get_all_replies() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn maxmemory_clients_is_set_as_in_redis() {
     let node = Solo::start(&[]);
     let mut client = node.client();
@@ -246,6 +251,7 @@ fn look(port: u16, state: &State) -> HashMap<String, String> {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn client_list_fields_match_redis() {
     let redis = Redis::start();
     let node = Solo::start(&[]);
@@ -282,6 +288,7 @@ fn client_list_fields_match_redis() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn client_list_shows_pending_output_until_it_is_read() {
     let redis = Redis::start();
     let node = Solo::start(&[]);

@@ -136,6 +136,7 @@ fn each_user_sees_and_changes_only_what_the_acl_allows() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn the_timeline_records_a_leader_kill_and_survives_a_restart() {
     let mut cluster = start(3, &[]);
     let old = cluster.leader();
@@ -168,6 +169,7 @@ fn run_as(address: &str, login: &str, body: Value) -> (u16, Value) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_new_password_applies_to_the_next_request() {
     let cluster = start(3, &[]);
     cluster.wait_for_newest_version();

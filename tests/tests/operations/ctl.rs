@@ -236,6 +236,7 @@ fn a_wrong_command_line_exits_with_64() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn every_surface_shows_the_same_conditions() {
     let source = tests::stock::Stock::start(tests::stock::Flavor::Redis7, &[]);
     tests::engine::on_each(|engine| {

@@ -280,6 +280,7 @@ impl Scrape {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_scrape_has_exactly_the_metrics_and_types_of_the_catalog() {
     for engine in [Engine::Embedded, Engine::StandIn] {
         check_catalog(engine);
@@ -358,6 +359,7 @@ fn check_catalog(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn metrics_move_under_load() {
     let mut cluster = start(&[Engine::Embedded; 3], &[]);
     let leader = cluster.leader();
@@ -444,6 +446,7 @@ fn metrics_move_under_load() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_performance_summary_is_logged_periodically() {
     let settings = [("log.performance_interval", "1s"), ("log.format", "json")];
     let cluster = start(&[Engine::Embedded; 3], &settings);

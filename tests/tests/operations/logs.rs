@@ -87,6 +87,7 @@ fn a_failover_logs_one_line_per_event() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn snapshots_purges_and_lagging_followers_are_logged() {
     let settings = [
         ("log.format", "json"),
@@ -143,6 +144,7 @@ fn levels_change_by_target_while_the_node_runs() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn rotation_under_load_loses_no_line_and_the_last_ones_are_there() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]);
     let path = cluster.dir().join("rotated.log");
@@ -226,6 +228,7 @@ fn a_moved_log_is_reopened_on_a_signal() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn no_log_has_a_secret_in_it() {
     let (password, other, storage) = ("hunter2-of-clients", "hunter3-of-clients", "hunter4-of-storage");
     let settings = [("storage.password", storage), ("limits.max_bulk_bytes", "2KiB")];

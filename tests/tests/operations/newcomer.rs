@@ -72,6 +72,7 @@ fn a_node_started_without_its_peers_responds_and_fails_fast() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_removed_while_down_reports_it_and_openraft_logs_are_suppressed() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.leader();

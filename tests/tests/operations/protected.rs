@@ -80,6 +80,7 @@ impl RemoteNode {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_node_without_a_password_serves_its_own_machine_only() {
     let node = RemoteNode::new();
     let http = node.cluster.http(0).to_owned();

@@ -140,6 +140,7 @@ fn knock_without_the_secret(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_with_a_wrong_secret_joins_nothing_and_says_why() {
     engine::on_each(serve_with_a_wrong_secret);
 }
@@ -166,6 +167,7 @@ fn serve_with_a_wrong_secret(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_full_disk_at_start_is_reported_and_nothing_is_overwritten() {
     let namespace = ["--map-root-user", "--mount"];
     let dir = tempfile::tempdir().unwrap();

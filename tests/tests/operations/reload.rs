@@ -52,6 +52,7 @@ fn assert_about(took: Duration, wanted: Duration) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_changed_request_timeout_takes_effect() {
     let mut cluster = prepare(3, "[raft]\nrequest_timeout = \"3s\"\n");
     cluster.launch_all();

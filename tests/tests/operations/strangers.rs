@@ -87,6 +87,7 @@ fn refused(cluster: &Cluster, index: usize, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_unauthenticated_peer_address_receives_only_the_hello() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_http();
     cluster.launch_all();
@@ -168,6 +169,7 @@ impl Drop for ExtraNode {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
     cluster.launch_all();

@@ -230,6 +230,7 @@ fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, String> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_cluster_adopts_the_data_of_a_standalone_kiwi() {
     engine::on_each_kiwi(adopt_all_kinds);
 }
@@ -291,6 +292,7 @@ fn assert_whole(content: &Content, kiwi: &mut Connection) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn the_adopted_kiwi_keeps_all_its_data_throughout() {
     engine::on_each_kiwi(|engine| {
         let mut content = content_of_several_flushes();
@@ -321,6 +323,7 @@ fn the_adopted_kiwi_keeps_all_its_data_throughout() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_crash_during_adoption_leaves_the_kiwi_intact() {
     engine::on_each_kiwi(|engine| {
         let content = content_of_several_flushes();
@@ -346,6 +349,7 @@ fn a_crash_during_adoption_leaves_the_kiwi_intact() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn lists_are_readable_as_soon_as_the_adoption_ends() {
     let mut content = Content::default();
     content.lists.extend(numbered("list", 100).map(|key| (key, numbered("e", 500).collect())));
@@ -363,6 +367,7 @@ fn lists_are_readable_as_soon_as_the_adoption_ends() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
     const MEMBERS: usize = 25_000;
     let mut content = Content::default();
@@ -381,6 +386,7 @@ fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn adoption_requires_an_empty_cluster_and_a_kiwi_with_data() {
     engine::on_each_kiwi(adopt_where_it_is_refused);
 }
@@ -406,6 +412,7 @@ fn adopt_where_it_is_refused(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_direct_write_to_kiwi_fails_the_adoption_and_loses_nothing() {
     engine::on_each_kiwi(adopt_beside_a_writer);
 }
@@ -437,6 +444,7 @@ fn adopt_beside_a_writer(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn kills_during_adoption_lose_nothing() {
     engine::on_each_kiwi(adopt_and_kill);
 }

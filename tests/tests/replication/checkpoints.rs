@@ -24,6 +24,7 @@ fn create_snapshot(cluster: &Cluster, index: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_follower_catches_up_from_a_checkpoint_and_does_not_keep_the_dump() {
     let settings = [("raft.snapshot_log_bytes", "4MiB"), ("raft.keep_entries", "2")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
@@ -58,6 +59,7 @@ fn a_follower_catches_up_from_a_checkpoint_and_does_not_keep_the_dump() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_crash_while_a_checkpoint_is_made_loses_nothing() {
     let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);

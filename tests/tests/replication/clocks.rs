@@ -64,6 +64,7 @@ fn unix_now() -> Duration {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_leaders_clock_that_was_an_hour_ahead_for_a_moment_expires_nothing_early_and_nothing_late() {
     let (cluster, clocks) = three();
     let leader = cluster.leader();
@@ -96,6 +97,7 @@ fn a_leaders_clock_that_was_an_hour_ahead_for_a_moment_expires_nothing_early_and
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_new_leader_whose_clock_is_an_hour_off_continues_the_old_leaders_time() {
     for ahead in [-HOUR, HOUR] {
         let (cluster, clocks) = three();
@@ -118,6 +120,7 @@ fn a_new_leader_whose_clock_is_an_hour_off_continues_the_old_leaders_time() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_restarted_node_that_reaches_only_the_leader_returns_no_expired_key() {
     const TTL: Duration = Duration::from_secs(2);
     let settings = [("raft.election_timeout_min", "4s"), ("raft.election_timeout_max", "5s")];
@@ -145,6 +148,7 @@ fn a_restarted_node_that_reaches_only_the_leader_returns_no_expired_key() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_cluster_started_with_one_wrong_clock_uses_the_majority_time_and_reports_the_skew() {
     let (mut cluster, clocks) = three();
     let mut connection = cluster.connect(cluster.leader());

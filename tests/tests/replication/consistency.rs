@@ -69,6 +69,7 @@ const TOGETHER: [(&str, Expected); 4] = [
 ];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_isolated_node_rejects_stale_reads_and_the_majority_serves_fresh_ones() {
     engine::on_each(|engine| {
         for cut in ["leader", "follower"] {
@@ -118,6 +119,7 @@ fn set(connection: &mut Connection, value: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_paused_node_serves_no_stale_read_after_it_resumes() {
     engine::on_each(|engine| {
         for paused in ["leader", "follower"] {
@@ -165,6 +167,7 @@ fn ask_until_served(connection: &mut Connection, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_isolated_leader_serves_lease_reads_until_the_lease_expires() {
     engine::on_each(|engine| {
         // The lease lasts 2.5 s, long enough for a read on a busy machine.
@@ -207,6 +210,7 @@ enum Fault {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn every_level_keeps_its_promise_on_every_node_while_leaders_are_cut_off_paused_killed_and_stopped() {
     engine::on_each(keep_promises);
 }
@@ -247,6 +251,7 @@ fn keep_promises(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn wait_and_waitaof_return_how_many_nodes_have_the_write() {
     engine::on_each(|engine| {
         let mut cluster = start(engine);

@@ -45,6 +45,7 @@ enum Victim {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_loses_nothing_and_applies_nothing_twice() {
     engine::on_each_kiwi(crash_at_every_step);
 }
@@ -115,6 +116,7 @@ fn wait_for_list(cluster: &Cluster, index: usize, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_list_recovers_from_an_interrupted_replacement_and_from_a_trim_on_kiwi() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
@@ -160,16 +162,19 @@ const STEPS_OF_THE_SEGMENTS: [&str; 4] =
 const WITH_JOURNAL: u16 = 4;
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_applies_nothing_twice() {
     crash_while_logging(None, &STEPS_OF_THE_SEGMENTS);
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_of_writing_the_journal_loses_nothing_and_applies_nothing_twice() {
     crash_while_logging(Some(WITH_JOURNAL), &STEPS_OF_THE_JOURNAL);
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_of_the_switch_to_segments_loses_nothing() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(WITH_JOURNAL));
@@ -262,6 +267,7 @@ fn crash_while_logging(speaks: Option<u16>, steps: &[&str]) {
 /// A flush that starts by emptying Kiwi is repeated after a crash, so none of its values may count as durable until it
 /// is known to be complete.
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_crash_after_a_flushall_and_a_rename_loses_nothing() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);

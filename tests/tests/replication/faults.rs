@@ -42,6 +42,7 @@ fn kill_leaders(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn no_acknowledged_write_is_lost_or_duplicated_when_all_nodes_are_killed() {
     engine::on_each(kill_all_nodes);
 }
@@ -66,6 +67,7 @@ fn kill_all_nodes(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_follower_that_was_down_during_a_log_purge_catches_up_by_snapshot() {
     engine::on_each(catch_up_by_snapshot);
 }
@@ -102,6 +104,7 @@ fn fill(connection: &mut redis::Connection, count: usize, size: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn writes_during_a_snapshot_installation_need_no_second_snapshot() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
@@ -163,6 +166,7 @@ fn wake_an_old_leader(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_stopped_leader_transfers_leadership_and_exits_with_zero() {
     engine::on_each(stop_the_leader);
 }
@@ -184,6 +188,7 @@ fn stop_the_leader(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_candidate_that_lacks_entries_does_not_hold_up_the_election() {
     engine::on_each(elect_beside_one_that_lacks_entries);
 }
@@ -217,6 +222,7 @@ fn elect_beside_one_that_lacks_entries(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_interrupted_snapshot_transfer_resumes() {
     // No election while the link is cut.
     let settings = [
@@ -283,6 +289,7 @@ fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn close_on_failure_disconnects_a_client_when_the_quorum_is_lost() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("listen.close_on_failure", "true")]);
     let mut client = Client::connect(cluster.ports()[0]);

@@ -149,6 +149,7 @@ fn in_namespaces() -> (Cluster, Network) {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn packets_lost_in_one_direction_are_seen_as_one_way_by_all_three() {
     let (cluster, network) = in_namespaces();
     let (a, b) = (1, 2);
@@ -174,6 +175,7 @@ fn packets_lost_in_one_direction_are_seen_as_one_way_by_all_three() {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn two_nodes_cut_off_from_each_other_are_partitioned_for_all_and_the_third_is_not() {
     let (cluster, network) = in_namespaces();
     network.lose(0, 2);
@@ -194,6 +196,7 @@ fn two_nodes_cut_off_from_each_other_are_partitioned_for_all_and_the_third_is_no
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_node_cut_off_from_all_others_is_unreachable_and_reports_no_quorum() {
     let (cluster, network) = in_namespaces();
     for other in [0, 1] {

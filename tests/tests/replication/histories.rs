@@ -65,6 +65,7 @@ fn run(engine: Engine, kinds: Vec<Kind>, time: Duration) {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn what_clients_are_told_under_single_and_paired_faults_is_consistent() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     // `partial_faults` has the others.
@@ -73,12 +74,14 @@ fn what_clients_are_told_under_single_and_paired_faults_is_consistent() {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn what_clients_are_told_while_kiwis_are_killed_is_consistent() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     run(Engine::StandIn, vec![Kind::KillStorage, Kind::Kill], Duration::from_secs(15));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn the_checkers_detect_stale_reads_and_transactions() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = directory();
@@ -110,6 +113,7 @@ fn undo(deployment: &mut Deployment, kind: Kind, undo: impl FnOnce(&mut Deployme
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_fault_that_does_not_last_fails_verification() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();

@@ -87,6 +87,7 @@ fn write_and_look(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_digest_does_not_wait_for_each_small_collection() {
     engine::on_each_kiwi(walk_over_small_collections);
 }
@@ -109,6 +110,7 @@ fn walk_over_small_collections(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_leader_without_its_kiwi_transfers_leadership_and_flushes_missed_writes_later() {
     engine::on_each_kiwi(kill_the_leaders_kiwi);
 }
@@ -143,6 +145,7 @@ fn kill_the_leaders_kiwi(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_backlog_too_large_for_memory_is_flushed_when_kiwi_returns() {
     engine::on_each_kiwi(write_much_while_a_kiwi_is_away);
 }
@@ -191,6 +194,7 @@ fn waiting(cluster: &Cluster, index: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn content_is_compared_while_a_snapshot_is_installed() {
     engine::on_each_kiwi(compare_while_installing);
 }
@@ -312,6 +316,7 @@ fn scrape(port: u16) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn no_acknowledged_write_is_lost_or_duplicated_when_nodes_and_kiwis_are_killed() {
     engine::on_each_kiwi(kill_nodes_and_kiwis);
 }

@@ -64,6 +64,7 @@ fn beside_a_writer<T>(cluster: &Cluster, work: impl FnOnce() -> T) -> (Duration,
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
@@ -87,6 +88,7 @@ fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn commands_of_two_hundred_thousand_arguments_cause_no_election() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
@@ -121,6 +123,7 @@ fn wait_for_chunks(cluster: &Cluster, index: usize, before: u64) {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_large_write_is_atomic_when_nodes_are_killed() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();

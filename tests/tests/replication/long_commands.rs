@@ -8,6 +8,7 @@ const MEMBERS: u64 = 70_000;
 const PREPARED: &str = "applied a long command that was prepared in the background";
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_large_write_and_a_copy_are_prepared_in_the_background_and_survive_a_crash() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[]);
     cluster.wait_for_newest_version();

@@ -121,26 +121,31 @@ fn wait_until_logged(cluster: &Cluster, victim: usize, cure: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_kiwi_that_was_flushed_is_refilled() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::Flushed, engine, &[]));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_kiwi_that_was_wiped_is_filled_from_snapshot_and_log() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::Wiped, engine, &FREQUENT_SNAPSHOTS));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn an_older_copy_of_a_kiwi_is_noticed_and_replaced() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::OlderCopy, engine, &[]));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_read_detects_a_value_deleted_directly_from_kiwi() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::OneKeyRemoved, engine, &FREQUENT_SNAPSHOTS));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_kiwi_that_lost_its_tail_in_a_power_cut_is_refilled() {
     // Only the stand-in can lose power.
     recovers_from(Loss::PowerCut, Engine::StandIn, &[]);
@@ -148,6 +153,7 @@ fn a_kiwi_that_lost_its_tail_in_a_power_cut_is_refilled() {
 
 /// Kiwi may execute a rejected write later, overwriting newer acknowledged ones.
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_write_that_kiwi_executes_late_never_overwrites_newer_data() {
     // Only the stand-in can be made to do this. Here it drops a rejected write after one second.
     let mut cluster = Cluster::prepare(&[Engine::StandIn], &ALL_ON_KIWI);

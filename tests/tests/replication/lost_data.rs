@@ -160,6 +160,7 @@ fn a_wiped_member_is_rejected_when_all_nodes_start_at_once() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn bootstrap_waits_until_every_member_reports_that_it_is_empty() {
     for last in [0, 2] {
         let mut cluster = Cluster::prepare(&THREE, &[]);
@@ -277,6 +278,7 @@ fn newest_log_file(data: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_member_with_an_intact_storage_but_a_lost_or_truncated_log_does_not_vote() {
     let mut cluster = Cluster::start(&THREE);
     write_without_the_third(&mut cluster);
@@ -300,6 +302,7 @@ fn a_member_with_an_intact_storage_but_a_lost_or_truncated_log_does_not_vote() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&THREE, &settings);
@@ -427,6 +430,7 @@ fn restore(cluster: &Cluster, index: usize, file: &Path) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_cluster() {
     let files = tempfile::tempdir().unwrap();
     let (first, second) = (files.path().join("first"), files.path().join("second"));

@@ -57,11 +57,13 @@ fn migrate_there_and_back(engine: Engine, settings: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn nodes_change_their_storage_one_by_one_and_catch_up_from_the_log() {
     engine::on_each_kiwi(|engine| migrate_there_and_back(engine, &[]));
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn nodes_change_their_storage_one_by_one_and_catch_up_from_snapshots() {
     let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
     engine::on_each_kiwi(|engine| migrate_there_and_back(engine, &settings));

@@ -15,6 +15,7 @@ use tests::stop_guard::StopGuard;
 use crate::partial_faults::{elect, metric};
 
 #[test]
+#[ignore = "make test-all: load"]
 fn entries_are_sent_before_earlier_ones_are_acknowledged_only_from_the_threshold_on() {
     const VALUE: usize = 30_000;
     const WRITERS: usize = 6;
@@ -57,6 +58,7 @@ fn entries_are_sent_before_earlier_ones_are_acknowledged_only_from_the_threshold
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn writes_around_the_frame_size_apply_once_under_load_a_transfer_and_a_leader_kill() {
     engine::on_each(|engine| {
         let settings = [("raft.health_interval", "200ms"), ("raft.request_timeout", "30s")];

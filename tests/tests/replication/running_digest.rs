@@ -52,6 +52,7 @@ fn wait_for_warnings(cluster: &Cluster, nodes: [usize; 2]) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_whose_string_format_differs_is_found_and_rebuilt() {
     engine::on_each(|engine| {
         for leads in [false, true] {
@@ -71,6 +72,7 @@ fn a_node_whose_string_format_differs_is_found_and_rebuilt() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_with_diverged_data_is_detected_after_a_restart_and_rebuilt() {
     engine::on_each(|engine| {
         let mut cluster = planted(&[engine; 3]);

@@ -43,11 +43,13 @@ fn assert_no_election(engine: Engine, fields: usize, request: &str, repeats: usi
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn concurrent_slow_reads_cause_no_election() {
     engine::on_each(|engine| assert_no_election(engine, 10_000, "HSCAN h 0 MATCH none* COUNT 20000", 1, 2));
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn concurrent_scripts_that_read_cause_no_election() {
     assert_no_election(
         Engine::Embedded,
@@ -59,6 +61,7 @@ fn concurrent_scripts_that_read_cause_no_election() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn concurrent_long_pipelines_of_short_reads_cause_no_election() {
     assert_no_election(Engine::Embedded, 200, "HSCAN h 0 MATCH none* COUNT 100", 150, 2);
 }

@@ -51,6 +51,7 @@ fn a_new_cluster_accepts_every_command_immediately() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_rolling_upgrade_under_load_can_be_rolled_back_until_it_is_finalized() {
     engine::on_each(upgrade);
 }
@@ -202,6 +203,7 @@ fn write_collections(cluster: &Cluster, index: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn cluster_version_4_runs_beside_this_one_and_can_return_until_finalization() {
     upgrade_and_roll_back(None, 4);
 }

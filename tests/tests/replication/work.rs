@@ -98,6 +98,7 @@ fn each(cluster: &Cluster, mut operation: impl FnMut(u32)) -> Work {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_single_clients_writes_and_reads_stay_within_their_cost_budget() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[("node.threads", "1")]);
     for node in &mut cluster.nodes {

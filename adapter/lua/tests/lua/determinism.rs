@@ -85,6 +85,7 @@ fn run(ours: &mut Interpreter, script: &str, room: StateKind) -> (String, Vec<Ve
 
 /// Rust can hold only a limited number of Lua values. Exceeding it must not panic, which would abort the process.
 #[test]
+#[ignore = "make test-all: slow"]
 fn calls_near_the_lua_stack_limit_do_not_panic() {
     static PANICKED: AtomicBool = AtomicBool::new(false);
     std::panic::set_hook(Box::new(|_| PANICKED.store(true, Ordering::Relaxed)));

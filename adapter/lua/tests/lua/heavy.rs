@@ -10,6 +10,7 @@ use crate::support::{Server, StubHost, cpu_time};
 
 /// With `--nocapture` this prints the time that each script takes in Redis and here.
 #[test]
+#[ignore = "make test-all: slow"]
 fn heavy_scripts_have_the_replies_that_redis_gives() {
     let item = |id: u32| {
         format!(r#"{{"id":{id},"name":"customer with number {}","price":{}}}"#, id * 7919 % 20_011, id % 997)

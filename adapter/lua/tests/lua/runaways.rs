@@ -36,6 +36,7 @@ fn ends_under(prices: CostModel, name: &str, script: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn an_endless_loop_is_stopped_whatever_catches_it() {
     ends("plain", "while true do end", "Instructions");
     ends("pcall", "while true do pcall(function() while true do end end) end", "Instructions");
@@ -74,6 +75,7 @@ fn an_endless_loop_is_stopped_whatever_catches_it() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn memory_use_is_bounded() {
     ends("table", "local t = {} while true do t[#t + 1] = {} end", "OverLimit");
     ends("string", "local s = 'x' while true do s = s .. s end", "Memory");
@@ -102,6 +104,7 @@ fn memory_use_is_bounded() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn library_functions_count_their_work() {
     ends("pattern", "return (('a'):rep(5000)):find(('a*'):rep(30) .. 'b')", "Instructions");
     ends("find", "local s = ('a'):rep(200000) while true do s:find('b', 1, true) end", "Instructions");
@@ -139,6 +142,7 @@ fn library_functions_count_their_work() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn operations_on_long_strings_are_charged_by_length() {
     for length in ["1e4", "1e5", "4e5"] {
         let concat = format!("local s = ('x'):rep({length}) while true do local t = s .. 'a' end");
@@ -156,6 +160,7 @@ fn operations_on_long_strings_are_charged_by_length() {
 
 /// Counted instead of timed: the time of such copies depends on the machine's memory bandwidth.
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_loop_over_a_very_long_string_copies_a_bounded_number_of_bytes() {
     for (prices, most) in [(CostModel::Legacy, 2_000_000_000), (CostModel::Current, 200_000_000)] {
         let limits = Limits { instructions: 5_000_000, prices, ..Limits::default() };
@@ -174,6 +179,7 @@ fn a_loop_over_a_very_long_string_copies_a_bounded_number_of_bytes() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_long_string_is_paid_for_wherever_it_is_used() {
     let ends =
         |name: &str, script: &str, expected: &str| ends_under(CostModel::Current, name, script, expected);
@@ -198,6 +204,7 @@ fn a_long_string_is_paid_for_wherever_it_is_used() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn decoders_stop_at_the_memory_limit() {
     let mut ours = Interpreter::new(Limits { memory: 8 << 20, ..Limits::default() }).unwrap();
     // Each is malformed at its end, which must not be reached.
@@ -211,6 +218,7 @@ fn decoders_stop_at_the_memory_limit() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn operations_on_long_lists_are_charged_by_length() {
     let list = "local t = {} for i = 1, 7000 do t[i] = 65 end ";
     ends("unpack", &format!("{list} while true do select('#', unpack(t)) end"), "Instructions");
@@ -221,6 +229,7 @@ fn operations_on_long_lists_are_charged_by_length() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_string_passed_many_times_is_counted_each_time() {
     let many = "local s, t = ('x'):rep(1e6), {} for i = 1, 7000 do t[i] = s end ";
     ends("returned", &format!("{many} return t"), "OverLimit");
@@ -232,6 +241,7 @@ fn a_string_passed_many_times_is_counted_each_time() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn library_functions_count_each_of_their_steps() {
     let set = "local s, set = ('x'):rep(1e3), '[' .. ('a'):rep(1000) .. ']' while true do s:find(set) end";
     ends("set", set, "Instructions");
@@ -247,6 +257,7 @@ fn library_functions_count_each_of_their_steps() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn recursion_ends_in_an_error() {
     ends("function", "local function f() return 1 + f() end return f()", "stack overflow");
     ends("pcall", "local function f() return (pcall(f)) end return f()", "");

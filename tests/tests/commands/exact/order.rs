@@ -9,6 +9,7 @@ use tests::raw::Client;
 use super::{Bench, words};
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn small_hashes_and_integer_sets_come_in_the_order_of_redis() {
     let mut bench = Bench::new();
     let mut chance = SmallRng::seed_from_u64(tests::seed::seed());

@@ -69,6 +69,7 @@ fn search(chance: &mut SmallRng) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn geo_searches_match_redis_in_order_and_precision() {
     let mut bench = Bench::new();
     let seed = tests::seed::seed();

@@ -118,6 +118,7 @@ fn lazily_freed_keys_are_counted() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn rates_rise_under_load_and_fall_when_idle() {
     let node = Solo::start(&[]);
     let mut client = node.client();

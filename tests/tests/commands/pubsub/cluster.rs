@@ -55,6 +55,7 @@ fn subscribers_on_every_node_receive_messages_once_and_in_order() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn subscribers_are_reached_and_counted_from_every_node() {
     let (_cluster, ports) = nodes();
     let mut publishers: Vec<Client> = ports.iter().map(|port| Client::connect(*port)).collect();
@@ -85,6 +86,7 @@ fn subscribers_are_reached_and_counted_from_every_node() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn transaction_and_script_messages_are_delivered_once_on_every_node() {
     let (cluster, ports) = nodes();
     let mut subscribers: Vec<Client> = ports.iter().map(|port| subscriber(*port, "log")).collect();

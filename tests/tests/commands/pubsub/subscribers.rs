@@ -11,6 +11,7 @@ use super::{message, subscriber};
 const MIB: u64 = 1 << 20;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn stalled_subscriber_is_closed_at_the_hard_limit_without_affecting_others() {
     let node = Solo::start(&[("limits.client_output", "pubsub 8mb 0 0")]);
     let (mut publisher, mut reader) = (node.client(), subscriber(node.port, "c"));
@@ -54,6 +55,7 @@ fn soft_limit_closes_a_subscriber_without_further_messages() {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn ten_thousand_idle_subscribers_use_little_memory_and_no_cpu() {
     const CLIENTS: usize = 10_000;
     let node = Solo::start(&[("limits.max_clients", "10100")]);

@@ -396,6 +396,7 @@ const MOVES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn random_command_sequences_invalidate_as_in_redis() {
     const CASES: u64 = 150;
     let both = Both::start();
@@ -413,6 +414,7 @@ fn random_command_sequences_invalidate_as_in_redis() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn expired_key_is_invalidated_without_being_accessed() {
     let both = Both::start();
     for port in [both.redis.port(), both.ours.port] {

@@ -31,6 +31,7 @@ fn tracking_client(port: u16) -> StepRunner {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
     engine::on_each(|engine| {
         let cluster = start(engine);
@@ -145,6 +146,7 @@ fn truth(connection: &mut Connection) -> (BTreeMap<&'static str, i64>, u64) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn no_cache_stays_stale_while_all_nodes_write() {
     const ROUNDS: usize = 12;
     const WAYS: u32 = 7;
@@ -201,6 +203,7 @@ fn no_cache_stays_stale_while_all_nodes_write() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn installing_a_snapshot_invalidates_all_keys() {
     engine::on_each(|engine| {
         let settings = [

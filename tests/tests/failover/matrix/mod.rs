@@ -116,11 +116,13 @@ fn run(modes: &[&str], faults: &[Fault], rounds: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn applications_with_one_url_survive_every_fault() {
     run(&["URL"], &FAULTS, super::rounds("ROUNDS", 1));
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn applications_that_find_a_node_survive_every_fault() {
     run(&["HAProxy", "Sentinel", "Cluster"], &FAULTS, super::rounds("ROUNDS", 1));
 }

@@ -4,6 +4,7 @@ use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn empty_arrays_survive_decoding_and_encoding() {
     let (node, redis) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
     for value in [

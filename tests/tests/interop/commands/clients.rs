@@ -12,6 +12,7 @@ use tests::solo::Solo;
 use super::text;
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn redis_py_caches_on_the_client_and_sees_writes_through_another_node() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
@@ -22,6 +23,7 @@ fn redis_py_caches_on_the_client_and_sees_writes_through_another_node() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_server_is_redis_7_4_to_clients_and_scripts() {
     let node = Solo::start(&[]);
     let mut client = node.client();
@@ -58,6 +60,7 @@ fn the_server_is_redis_7_4_to_clients_and_scripts() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn info_counts_evicted_scripts_and_oversized_requests() {
     let node = Solo::start(&[("limits.query_buffer_bytes", "1MiB"), ("limits.max_bulk_bytes", "1MiB")]);
     let mut client = node.client();
@@ -78,6 +81,7 @@ fn info_counts_evicted_scripts_and_oversized_requests() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn blocked_readers_get_new_idle_and_released_entries() {
     let cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
     let [mut writer, mut reader, mut observer] =
@@ -117,6 +121,7 @@ fn blocked_readers_get_new_idle_and_released_entries() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn eval_ro_caches_its_script_on_every_node() {
     tests::engine::on_each(|engine| {
         let cluster = tests::cluster::Cluster::start(&[engine; 3]);

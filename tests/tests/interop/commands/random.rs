@@ -71,11 +71,13 @@ fn compare_storages(flavor: Flavor, cases: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replies_and_contents_equal_those_of_redis_8_on_every_storage() {
     compare_storages(Flavor::Redis8, cases(70));
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replies_and_contents_equal_those_of_valkey_9_on_every_storage() {
     compare_storages(Flavor::Valkey9, cases(24));
 }
@@ -125,6 +127,7 @@ impl Observed {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replies_and_notifications_are_equal_directly_in_scripts_and_in_transactions() {
     let (node, mut rng) = (Solo::start(&[]), tests::seed::rng());
     let (mut ours, mut events) = (Observed::new(node.port), 0);

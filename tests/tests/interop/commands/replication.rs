@@ -54,6 +54,7 @@ fn start(flavor: Flavor) -> Stock {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replicated_random_calls_give_the_content_of_their_source() {
     let (mut storage, mut rng) = (storage::on(Engine::Embedded), tests::seed::rng());
     for flavor in [Flavor::Redis8, Flavor::Valkey9] {
@@ -82,6 +83,7 @@ fn replicated_random_calls_give_the_content_of_their_source() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_rewritten_aof_restores_released_entries_idempotence_and_field_deadlines() {
     let of_redis = [
         "XADD s IDMP p first * f v",
@@ -115,6 +117,7 @@ fn a_rewritten_aof_restores_released_entries_idempotence_and_field_deadlines() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn released_entries_stay_claimable_in_a_dump_for_redis_7() {
     let mut storage = storage::on(Engine::Embedded);
     let lines = [
@@ -136,6 +139,7 @@ fn released_entries_stay_claimable_in_a_dump_for_redis_7() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_redis_7_replica_receives_the_effects_of_the_newer_commands() {
     let (node, mut rng) = (Solo::start(&[]), tests::seed::rng());
     let replica = Stock::start(Flavor::Redis7, &["--replicaof", "127.0.0.1", &node.port.to_string()]);

@@ -42,6 +42,7 @@ fn documented(mut client: Client) -> Tokens {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn every_data_command_and_option_of_redis_8_and_valkey_9_is_here() {
     let node = Solo::start(&[]);
     let ours = documented(node.client());
@@ -63,6 +64,7 @@ fn every_data_command_and_option_of_redis_8_and_valkey_9_is_here() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn new_commands_have_the_flags_categories_and_keys_of_the_originals() {
     let node = Solo::start(&[]);
     let (redis, valkey) = (Stock::start(Flavor::Redis8, &[]), Stock::start(Flavor::Valkey9, &[]));

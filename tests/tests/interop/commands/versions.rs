@@ -67,6 +67,7 @@ fn apply(version: u16, args: &[&[u8]]) -> Reply {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_old_entry_with_a_newer_option_replays_to_its_old_error() {
     for (line, error) in WRITES.iter().chain(READS) {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -90,6 +91,7 @@ fn in_script(client: &mut Client, line: &str) -> String {
 
 /// `PREVIOUS_BIN` names the binary of release 962ff66. Without it, the current binary is capped at version 4.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_mixed_cluster_agrees_until_it_is_finalized() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
     let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);

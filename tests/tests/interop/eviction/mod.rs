@@ -47,6 +47,7 @@ fn shrink_to(client: &mut Client, keys: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys() {
     const ROOM: usize = 200;
     const WRITTEN: usize = 1500;
@@ -100,6 +101,7 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn reads_on_a_follower_decide_what_stays_even_under_a_new_leader() {
     let (frequent, recent) = (0..20, 20..40);
     for (policy, expected) in [("allkeys-lru", recent.clone()), ("allkeys-lfu", frequent.clone())] {
@@ -133,6 +135,7 @@ fn reads_on_a_follower_decide_what_stays_even_under_a_new_leader() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn volatile_policies_spare_keys_without_an_expiry_time_and_then_refuse_writes() {
     let solo = Solo::start(&[]);
     let mut client = solo.client();
@@ -159,6 +162,7 @@ fn volatile_policies_spare_keys_without_an_expiry_time_and_then_refuse_writes() 
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn nothing_is_evicted_by_default_nor_for_a_flushed_database() {
     let solo = Solo::start(&[]);
     let mut client = solo.client();
@@ -181,6 +185,7 @@ fn nothing_is_evicted_by_default_nor_for_a_flushed_database() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn redis_cli_finds_the_keys_that_are_hot_on_another_node() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     cluster.launch_all();

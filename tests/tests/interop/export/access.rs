@@ -10,6 +10,7 @@ use tests::stock::{Flavor, Stock};
 use super::{info, node, run};
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_connects_with_tls_as_a_restricted_user() {
     let (certificates, mut cluster) = (Certificates::new(), Cluster::prepare(&[Engine::Embedded], &[]));
     certificates.give(&mut cluster, &[("tls.mode", "allow")]);
@@ -53,6 +54,7 @@ fn a_replica_connects_with_tls_as_a_restricted_user() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_bad_handshake_gets_an_error_and_the_connection_stays_usable() {
     let cluster = node(Engine::Embedded);
     let port = cluster.nodes[0].port;

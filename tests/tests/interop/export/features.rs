@@ -12,6 +12,7 @@ use tests::stock::{Flavor, Stock};
 use super::{assert_replicated, call, catch_up, info, node, replica_of, run};
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn evicted_keys_are_removed_on_replicas() {
     let cluster = node(Engine::Embedded);
     let port = cluster.nodes[0].port;
@@ -31,6 +32,7 @@ fn evicted_keys_are_removed_on_replicas() {
 
 /// None of the stock servers here has the JSON module, so a second cluster is the replica.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn json_documents_reach_a_replica_and_a_file() {
     let source = node(Engine::Embedded);
     let mut target = Cluster::prepare_beside_others(&[Engine::Embedded], &[]);
@@ -64,6 +66,7 @@ fn json_documents_reach_a_replica_and_a_file() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_cluster_that_follows_a_server_passes_on_keys_that_look_expired() {
     let source = Stock::start(Flavor::Redis8, &[]);
     let mut writer = source.client();

@@ -41,6 +41,7 @@ fn assert_loads(flavor: Flavor, file: &[u8], expected: &Contents) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn every_server_loads_an_export() {
     engine::on_each(|engine| {
         let cluster = node(engine);
@@ -77,6 +78,7 @@ fn every_server_loads_an_export() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_backup_is_converted_and_a_failure_leaves_no_file() {
     let mut cluster: Cluster = node(Engine::Embedded);
     let (dir, port) = (tempfile::tempdir().unwrap(), cluster.nodes[0].port);

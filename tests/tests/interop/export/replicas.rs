@@ -23,6 +23,7 @@ fn signal(replicas: &[Stock], signal: Signal) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn all_data_arrives_in_the_snapshot_and_as_effects() {
     engine::on_each(|engine| {
         let cluster = node(engine);
@@ -74,6 +75,7 @@ fn all_data_arrives_in_the_snapshot_and_as_effects() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn lagging_replicas_expire_exactly_what_the_cluster_expired() {
     engine::on_each(|engine| {
         let cluster = node(engine);
@@ -111,6 +113,7 @@ fn lagging_replicas_expire_exactly_what_the_cluster_expired() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn long_commands_stay_in_the_background_and_are_replicated() {
     let cluster = node(Engine::Embedded);
     let port = cluster.nodes[0].port;
@@ -128,6 +131,7 @@ fn long_commands_stay_in_the_background_and_are_replicated() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_of_a_follower_survives_a_failover_and_takes_over() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let leader = cluster.leader();
@@ -173,6 +177,7 @@ fn eventual_contents(port: u16) -> contents::Contents {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_starts_over_when_its_node_installs_a_snapshot() {
     let settings = [("raft.keep_entries", "10"), ("raft.snapshot_log_bytes", "64KiB")];
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
@@ -197,6 +202,7 @@ fn a_replica_starts_over_when_its_node_installs_a_snapshot() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn expiry_times_follow_a_step_of_the_wall_clock() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     let clocks = ClockShim::give_all(&mut cluster);
@@ -219,6 +225,7 @@ fn expiry_times_follow_a_step_of_the_wall_clock() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_slow_replica_is_disconnected_and_starts_over() {
     let cluster = Cluster::start_with(&[Engine::Embedded], &[("limits.client_output", "replica 2mb 0 0")]);
     let port = cluster.nodes[0].port;
@@ -246,6 +253,7 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine], &[("limits.replica_backlog_bytes", "64KiB")]);
@@ -267,6 +275,7 @@ fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_does_not_resume_near_its_output_limit() {
     let settings = [("limits.client_output", "replica 2mb 0 0"), ("limits.replica_backlog_bytes", "16MiB")];
     let cluster = Cluster::start_with(&[Engine::Embedded], &settings);
@@ -287,6 +296,7 @@ fn a_replica_does_not_resume_near_its_output_limit() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replicas_that_drop_their_links_under_load_get_each_write_once() {
     let cluster = node(Engine::Embedded);
     let port = cluster.nodes[0].port;

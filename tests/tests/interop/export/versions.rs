@@ -105,11 +105,13 @@ fn check(program: &Path, name: &str, replica_options: &[&str]) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_replica_that_hides_its_version_reads_every_value() {
     check(&Flavor::Redis8.program("redis-server"), "redis-8.8", &["--repl-rdb-channel", "no"]);
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_later_server_reads_the_format_of_redis_6() {
     check(&Flavor::Redis7.program("redis-server"), "redis-6.2", &[]);
 }

@@ -29,6 +29,7 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn redis_is_migrated_in_and_back_under_load_and_leader_kills() {
     engine::on_each(drill);
 }

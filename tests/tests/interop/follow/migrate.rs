@@ -16,6 +16,7 @@ fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn checks_prompts_and_differences_come_before_the_cut_over() {
     let options = ["--databases", "32", "--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru"];
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Valkey9, &options));
@@ -72,6 +73,7 @@ fn checks_prompts_and_differences_come_before_the_cut_over() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_primaries_of_a_redis_cluster_are_merged() {
     let shards = [(0, 5000), (5001, 11000), (11001, 16383)].map(|(first, last)| {
         let bus = ports::free().to_string();
@@ -117,6 +119,7 @@ fn the_primaries_of_a_redis_cluster_are_merged() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_source_that_forbids_psync_is_scanned() {
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
     data::fill(&stock, 200_000);
@@ -134,6 +137,7 @@ fn a_source_that_forbids_psync_is_scanned() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_source_is_migrated_over_tls_with_a_password() {
     let (certificates, tls_port) = (Certificates::new(), ports::free());
     certificates.issue("any", None);
@@ -159,6 +163,7 @@ fn a_source_is_migrated_over_tls_with_a_password() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn keys_are_selected_mapped_and_skipped_by_either_method() {
     for method in ["psync", "scan"] {
         let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &["--databases", "32"]));
@@ -204,6 +209,7 @@ fn keys_are_selected_mapped_and_skipped_by_either_method() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn buffers_get_a_warning_only_below_the_advised_sizes() {
     let solo = Solo::start(&[]);
     for (difference, verdict) in [(-1, "warning"), (0, "ok"), (1, "ok")] {

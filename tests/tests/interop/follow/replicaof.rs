@@ -30,6 +30,7 @@ fn follow(node: &mut Client, port: u16) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn every_flavor_is_followed_and_taken_over() {
     let solo = Solo::start(&[]);
     let mut node = solo.client();
@@ -65,6 +66,7 @@ fn every_flavor_is_followed_and_taken_over() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_lagging_copy_expires_nothing_on_its_own() {
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
     let (mut node, mut source) = (solo.client(), stock.client());
@@ -103,6 +105,7 @@ fn a_lagging_copy_expires_nothing_on_its_own() {
 
 /// The servers of the tests lack the JSON module, so the source only passes its commands on.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn json_commands_in_the_stream_are_applied() {
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
     let (mut node, mut source) = (solo.client(), stock.client());
@@ -115,6 +118,7 @@ fn json_commands_in_the_stream_are_applied() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_interrupted_snapshot_starts_again_and_mistakes_lose_nothing() {
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Valkey9, &["--rdb-key-save-delay", "50000"]));
     let (mut node, mut source) = (solo.client(), stock.client());
@@ -142,6 +146,7 @@ fn an_interrupted_snapshot_starts_again_and_mistakes_lose_nothing() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_inapplicable_command_stops_replication_at_its_offset_with_an_alarm() {
     let cluster = Cluster::start_shipped(&[StandIn], &[]);
     let mut node = Client::connect(cluster.nodes[0].port);
@@ -176,6 +181,7 @@ fn an_inapplicable_command_stops_replication_at_its_offset_with_an_alarm() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_database_beyond_the_limit_stops_following_only_while_it_is_used() {
     let stock = Stock::start(Flavor::Redis7, &["--repl-ping-replica-period", "3600", "--databases", "400"]);
     let solo = Solo::start(&[]);
@@ -196,6 +202,7 @@ fn a_database_beyond_the_limit_stops_following_only_while_it_is_used() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn following_needs_cluster_version_5_and_survives_a_restart() {
     let stock = Stock::start(Flavor::Redis7, &[]);
     let mut source = stock.client();
@@ -227,6 +234,7 @@ fn following_needs_cluster_version_5_and_survives_a_restart() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_new_leader_resumes_over_tls_with_a_password_that_is_stored_nowhere() {
     const PASSWORD: &str = "only-for-the-link-4711";
     let (certificates, tls_port) = (Certificates::new(), ports::free());

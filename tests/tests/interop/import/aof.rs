@@ -115,22 +115,26 @@ fn directory_loads_as_on(flavor: Flavor) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_aof_loads_as_on_redis_7() {
     directory_loads_as_on(Flavor::Redis7);
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_aof_loads_as_on_redis_8() {
     directory_loads_as_on(Flavor::Redis8);
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_aof_loads_as_on_valkey_9() {
     directory_loads_as_on(Flavor::Valkey9);
 }
 
 /// The import merges and reorders commands, and runs batches concurrently. None of that may affect the result.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn random_commands_on_few_keys_give_what_they_gave_on_the_source() {
     const LINES: [&str; 14] = [
         "SET A N",

@@ -70,6 +70,7 @@ fn relay(node: u16, withheld: mpsc::Sender<TcpStream>) -> u16 {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn killing_the_leader_loses_and_repeats_nothing() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
     cluster.wait_for_newest_version();
@@ -100,6 +101,7 @@ fn killing_the_leader_loses_and_repeats_nothing() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_import_uses_tls_and_a_password_and_follows_redirects() {
     let certificates = Certificates::new();
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[("cluster.routing", "redirect")]);

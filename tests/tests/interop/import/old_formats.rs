@@ -39,6 +39,7 @@ pub(super) fn zipmap() -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn encodings_of_redis_2_to_6_are_read() {
     let pairs = ziplist(&[b"\x01a", b"\x031.5", b"\xc0\x00\x80", b"\xf9"]);
     let values: [(&str, u8, Vec<u8>); 7] = [

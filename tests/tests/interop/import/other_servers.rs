@@ -40,6 +40,7 @@ fn templates_and_tree() -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn hash_templates_access_times_and_old_documents_are_imported() {
     let node = empty_node(&[]);
     refusal(import_of(&file(15, &[b"\x20\x01b\x05", VALUES]), &node), "corrupt");
@@ -52,6 +53,7 @@ fn hash_templates_access_times_and_old_documents_are_imported() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn restore_accepts_the_new_formats_from_cluster_version_6() {
     let bodies: [(&[&[u8]], &[u8]); 3] = [
         (&[b"\x1d\0", PACKED_NAMES, PACKED_VALUES], b"\x0f\0"),
@@ -68,6 +70,7 @@ fn restore_accepts_the_new_formats_from_cluster_version_6() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_newer_version_is_tried_on_request() {
     let node = empty_node(&[]);
     let attempt = |records| {
@@ -82,6 +85,7 @@ fn a_newer_version_is_tried_on_request() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
     let expiry = |member: &str, time: u64| {
         [
@@ -119,6 +123,7 @@ fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
 
 proptest! {
     #[test]
+    #[ignore = "make test-all: interoperability suite"]
     fn a_damaged_file_fails_or_is_read_up_to_an_end_mark(at: prop::sample::Index, byte: u8) {
         let mut bytes = templates_and_tree();
         *at.get_mut(&mut bytes[9..]) = byte;

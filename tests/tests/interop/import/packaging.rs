@@ -17,6 +17,7 @@ fn shell(directory: &Path, script: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn compressed_files_archives_and_pipes_are_imported() {
     let (node, server) = (empty_node(&[]), Stock::start(Flavor::Redis8, &["--appendonly", "yes"]));
     let (directory, out) = (server.dir(), server.dir().join("out"));
@@ -56,6 +57,7 @@ fn compressed_files_archives_and_pipes_are_imported() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_object_in_s3_is_downloaded_once() {
     let (node, listener) = (empty_node(&[]), TcpListener::bind("127.0.0.1:0").unwrap());
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -84,6 +86,7 @@ fn an_object_in_s3_is_downloaded_once() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_truncated_aof_is_loaded_as_redis_loads_it() {
     let (node, whole) = (empty_node(&[]), aof(&["SET a 1", "MULTI", "INCR a", "SET b 1", "EXEC"]));
     for cut in [1, 14, 20, 80] {

@@ -19,6 +19,7 @@ fn groups(client: &mut Client) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn restore_accepts_every_payload() {
     let node = empty_node(&[]);
     let ours = &mut node.client();
@@ -45,6 +46,7 @@ fn restore_accepts_every_payload() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_rdb_file_is_imported_whole() {
     let node = empty_node(&[]);
     let ours = &mut node.client();
@@ -75,6 +77,7 @@ fn an_rdb_file_is_imported_whole() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn every_backend_takes_an_import() {
     let server = Stock::start(Flavor::Redis8, &[]);
     fill(&server, 600);
@@ -87,6 +90,7 @@ fn every_backend_takes_an_import() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn files_from_a_cluster_node_and_from_redis_cli_are_accepted() {
     let node = empty_node(&[]);
     for flavor in [Flavor::Redis8, Flavor::Valkey9] {

@@ -22,6 +22,7 @@ fn borrowed(args: &[Bytes]) -> Vec<&[u8]> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_payload_and_its_commands_give_the_same_value() {
     for flavor in Flavor::ALL {
         let server = Stock::start(flavor, &[]);
@@ -51,6 +52,7 @@ fn a_payload_and_its_commands_give_the_same_value() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_truncated_or_corrupt_rdb_file_is_never_accepted() {
     let mut rng = rng();
     for flavor in Flavor::ALL {
@@ -103,6 +105,7 @@ impl Read for Endless {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_huge_value_is_read_in_bounded_commands() {
     let huge = b"\x80\x1f\xff\xff\xff";
     let element = [&b"\x3f"[..], &[b'e'; 63]].concat();
@@ -126,6 +129,7 @@ fn a_huge_value_is_read_in_bounded_commands() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_truncated_aof_yields_its_complete_commands() {
     let mut rng = rng();
     for _ in 0..20 {
@@ -157,6 +161,7 @@ fn a_truncated_aof_yields_its_complete_commands() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_manifest_gives_the_order_of_loading() {
     let parse = |text: &str| aof::Manifest::parse(text.as_bytes()).map_err(|error| error.to_string());
     let text = "file a seq 3 type i startoffset 7\nfile old seq 1 type h\nfile \"b \\x41\" seq 2 type b\ntype i seq 4 file c\n";
@@ -174,6 +179,7 @@ fn a_manifest_gives_the_order_of_loading() {
 
 /// The log of a cluster at version 4 may hold these commands. They were rejected, and must be on replay.
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_entry_of_cluster_version_4_accepts_no_more_than_it_did() {
     let mut calls = vec![vec![
         b"RESTORE".to_vec(),

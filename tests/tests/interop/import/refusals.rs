@@ -25,6 +25,7 @@ pub(super) fn aof(lines: &[&str]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_bad_file_changes_nothing() {
     let node = empty_node(&[("limits.databases", "4"), ("limits.max_bulk_bytes", "1MiB")]);
     let server = Stock::start(Flavor::Redis8, &["--rdbcompression", "no"]);
@@ -75,6 +76,7 @@ fn a_bad_file_changes_nothing() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_part_of_an_aof_directory_is_refused() {
     let node = empty_node(&[]);
     let server = Stock::start(Flavor::Valkey9, &["--appendonly", "yes"]);
@@ -91,6 +93,7 @@ fn a_part_of_an_aof_directory_is_refused() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_target_must_be_an_empty_cluster() {
     let node = empty_node(&[]);
     let server = Stock::start(Flavor::Redis7, &[]);

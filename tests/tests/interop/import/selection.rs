@@ -26,6 +26,7 @@ fn take_keys(node: &Solo) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn shards_are_merged_unless_a_key_appears_twice() {
     let (node, servers) =
         (empty_node(&[]), [Flavor::Redis8, Flavor::Valkey9].map(|flavor| Stock::start(flavor, &[])));
@@ -52,6 +53,7 @@ fn shards_are_merged_unless_a_key_appears_twice() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn an_aof_is_filtered_only_if_the_result_stays_the_same() {
     let (node, file) = (empty_node(&[]), tempfile::NamedTempFile::new().unwrap());
     fs::write(
@@ -75,6 +77,7 @@ fn an_aof_is_filtered_only_if_the_result_stays_the_same() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn every_skipped_key_is_reported() {
     let (node, server) = (empty_node(&[]), Stock::start(Flavor::Redis8, &[]));
     for number in 0..300 {
@@ -102,6 +105,7 @@ fn every_skipped_key_is_reported() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn selected_keys_are_overwritten_in_a_cluster_that_is_in_use() {
     let (node, server) = (empty_node(&[]), Stock::start(Flavor::Redis8, &[]));
     run(

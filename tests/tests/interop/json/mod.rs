@@ -37,6 +37,7 @@ fn text(client: &mut Client, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn documents_are_replicated_and_survive_restarts_backups_and_exports() {
     engine::on_each(|engine| {
         let mut cluster = start(&[engine, engine, Engine::Embedded]);
@@ -128,6 +129,7 @@ fn documents_are_replicated_and_survive_restarts_backups_and_exports() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn protocols_notifications_and_permissions_are_those_of_the_module() {
     let solo = Solo::start(&[("listen.keyspace_events", "Ed")]);
     let (mut client, mut listener) = (solo.client(), solo.client());
@@ -156,6 +158,7 @@ fn protocols_notifications_and_permissions_are_those_of_the_module() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn the_deepest_document_passes_through_the_log_and_scripts() {
     let cluster = start(&[Engine::Embedded; 3]);
     let mut client = Client::connect(cluster.nodes[(cluster.leader() + 1) % 3].port);
@@ -177,6 +180,7 @@ fn the_deepest_document_passes_through_the_log_and_scripts() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn json_and_eviction_wait_for_cluster_version_5() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     cluster.nodes[0].speaks = Some(4);

@@ -99,6 +99,7 @@ fn raft_proxy(cluster: &Cluster, args: &str) -> Output {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn replies_and_filters_are_those_of_redis() {
     let redis = Stock::start(Flavor::Redis8, &[]);
     engine::on_each(|engine| {
@@ -120,6 +121,7 @@ fn replies_and_filters_are_those_of_redis() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn search_is_exact_after_a_snapshot_and_a_restart() {
     let redis = Stock::start(Flavor::Redis8, &[]);
     fill(redis.port, 0..300);
@@ -149,6 +151,7 @@ fn search_is_exact_after_a_snapshot_and_a_restart() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn sets_move_in_from_redis_by_dump_and_by_replication() {
     let (redis, (_cluster, port)) = (Stock::start(Flavor::Redis8, &[]), node(Engine::Embedded));
     fill(redis.port, 0..40);
@@ -170,6 +173,7 @@ fn sets_move_in_from_redis_by_dump_and_by_replication() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_redis_replica_gets_sets_that_its_graph_search_can_use() {
     let (redis, (_cluster, port)) = (Stock::start(Flavor::Redis8, &[]), node(Engine::Embedded));
     fill(port, 0..400);
@@ -194,6 +198,7 @@ fn a_redis_replica_gets_sets_that_its_graph_search_can_use() {
 }
 
 #[test]
+#[ignore = "make test-all: interoperability suite"]
 fn a_server_without_vector_sets_is_refused_by_name() {
     let (valkey, (cluster, port)) = (Stock::start(Flavor::Valkey9, &[]), node(Engine::Embedded));
     valkey.client().check(&[(&format!("REPLICAOF 127.0.0.1 {port}"), "+OK")]);

@@ -147,6 +147,7 @@ fn words(line: &[&str]) -> Call {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn random_acl_rules_give_the_same_permissions_as_on_redis() {
     let mut pair = Pair::start();
     let mut rng = SmallRng::seed_from_u64(7);

@@ -359,6 +359,7 @@ fn check_verbs(house: &Fixture, port: u16, who: UserKind, way: Transport) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn permissions_match_the_command_table_for_every_user_transport_and_node() {
     let house = Fixture::start();
     for index in [house.leader, 1 - house.leader] {

@@ -29,6 +29,7 @@ fn closes(client: &mut Client) -> bool {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_acl_change_applies_on_every_node_once_it_is_acknowledged() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
@@ -62,6 +63,7 @@ fn an_acl_change_applies_on_every_node_once_it_is_acknowledged() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn users_survive_restarts_and_flushall_and_a_new_password_keeps_connections() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
@@ -165,6 +167,7 @@ fn a_transaction_is_checked_against_the_permissions_at_exec() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_that_gets_a_snapshot_knows_the_users() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.snapshot_log_bytes", "1MiB")]);
     let ports = cluster.ports();

@@ -69,6 +69,7 @@ fn a_cluster_forms_when_all_are_there_despite_crashes_during_the_bootstrap() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn lost_volumes_never_make_a_second_cluster() {
     let mut cluster = start();
     let id = status(&cluster, 0).cluster_id;
@@ -98,6 +99,7 @@ fn lost_volumes_never_make_a_second_cluster() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn after_the_loss_of_all_volumes_an_old_one_cannot_enter_the_new_cluster() {
     let mut cluster = start();
     let old_id = status(&cluster, 0).cluster_id;

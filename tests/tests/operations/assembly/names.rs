@@ -41,6 +41,7 @@ impl Drop for Answers<'_> {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn surplus_nodes_and_partial_answers_only_delay_the_cluster() {
     let network = Network::require(4);
     let answers = Answers(&network, 4);

@@ -15,6 +15,7 @@ use super::{
 const REMOVAL: &str = "[raft]\nremove_dead_after = \"500ms\"\nremove_dead_min_voters = 1\n";
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_cluster_grows_shrinks_and_grows_again_on_the_old_volumes() {
     let mut cluster = prepare(&[Embedded, Embedded, Embedded, Embedded, StandIn]);
     configure(&cluster, 3, "");
@@ -54,6 +55,7 @@ fn a_cluster_grows_shrinks_and_grows_again_on_the_old_volumes() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_listed_member_stays_however_long_it_is_down() {
     let mut cluster = prepare(&[Embedded; 3]);
     configure(&cluster, 3, REMOVAL);
@@ -69,6 +71,7 @@ fn a_listed_member_stays_however_long_it_is_down() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_listed_member_that_is_removed_while_it_runs_exits_and_comes_back() {
     let mut cluster = prepare(&[Embedded; 3]);
     configure(&cluster, 3, "");

@@ -82,6 +82,7 @@ fn labels_in(template: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
+#[ignore = "make test-all: needs Prometheus"]
 fn every_alert_fires_for_its_fault_and_only_then() {
     let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/operations/monitoring/alerts.test.yml");
     assert_passes(Command::new("promtool").args(["check", "config"]).arg(example("prometheus.yml")));
@@ -98,6 +99,7 @@ fn every_alert_fires_for_its_fault_and_only_then() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Prometheus"]
 fn a_scrape_passes_promtools_checks() {
     let node = Solo::start(&[]);
     let scrape = http::get(&node.http, "/metrics").body;
@@ -111,6 +113,7 @@ fn a_scrape_passes_promtools_checks() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Prometheus"]
 fn every_query_finds_data_in_a_real_cluster_and_alerts_follow_its_failures() {
     let certificates = Certificates::new();
     let settings = [("raft.health_interval", "200ms")];

@@ -84,6 +84,7 @@ fn every_ca_of_a_bundle_from_windows_is_trusted_unless_it_is_commented_out() {
 }
 
 #[test]
+#[ignore = "make test-all: needs openssl"]
 fn a_renewal_shows_without_a_tls_connection_and_an_expired_certificate_is_not_taken() {
     let certificates = Certificates::new();
     certificates.issue("client", None);

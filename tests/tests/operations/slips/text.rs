@@ -63,6 +63,7 @@ fn every_container_command_has_a_help_subcommand() {
 }
 
 #[test]
+#[ignore = "make test-all: needs client libraries"]
 fn a_read_only_user_can_use_every_kind_of_redis_py_client() {
     const PROGRAM: &str = "
 import sys, redis

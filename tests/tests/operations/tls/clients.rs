@@ -15,6 +15,7 @@ fn answer(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "make test-all: needs curl"]
 fn only_clients_with_a_certificate_from_the_ca_are_accepted() {
     let certificates = Certificates::new();
     certificates.issue("client", None);

@@ -111,6 +111,7 @@ fn a_node_with_a_mismatched_expired_or_untrusted_certificate_cannot_join() {
 }
 
 #[test]
+#[ignore = "make test-all: needs curl"]
 fn tls_versions_below_the_minimum_are_rejected() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[("tls.min_version", "1.3"), ("tls_http.min_version", "1.3")]);
@@ -245,6 +246,7 @@ fn ten_thousand() -> usize {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn ten_thousand_unfinished_handshakes_do_not_block_other_clients() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[]);

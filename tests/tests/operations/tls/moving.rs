@@ -164,6 +164,7 @@ fn change_secret(cluster: &Cluster, certificates: &Certificates, clients: &Clien
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_loaded_cluster_enables_tls_and_rotates_its_ca_and_secret_without_client_errors() {
     let certificates = Certificates::new();
     certificates.issue("client", None);

@@ -128,6 +128,7 @@ fn the_example_in_the_security_manual_works() {
 }
 
 #[test]
+#[ignore = "make test-all: needs curl"]
 fn a_certificate_grants_its_users_permissions_over_http_but_not_cross_site() {
     let certificates = Certificates::new();
     let cluster = start(&certificates, &["root", "app", "nobody"]);

@@ -5,6 +5,7 @@ use tests::harness::ground::Disk;
 use super::*;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
     let source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
@@ -46,6 +47,7 @@ fn with_passphrase(mut command: Command, passphrase: &Path) -> Output {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing() {
     let mut source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));

@@ -104,6 +104,7 @@ fn check_filled(connection: &mut redis::Connection) {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_backup_under_load_from_any_node_contains_every_earlier_acknowledged_write() {
     engine::on_each(back_up_under_load);
 }
@@ -183,6 +184,7 @@ impl Drop for StandaloneNode {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_cluster_is_restored_on_another_number_of_nodes_and_another_storage_and_back() {
     engine::on_each_kiwi(restore_on_and_back);
 }
@@ -297,6 +299,7 @@ fn drop_cluster_but_keep(cluster: Cluster, file: &Path, then: impl FnOnce(&Path)
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn replicas_are_compared_at_an_index_during_writes() {
     engine::on_each(compare_under_load);
 }
@@ -329,6 +332,7 @@ fn compare_under_load(engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_snapshot_requested_during_another_is_also_taken() {
     let cluster = Cluster::start(&[Engine::Embedded]);
     let mut connection = cluster.connect(0);

@@ -172,6 +172,7 @@ fn report(what: &str, mut waits: Vec<Duration>) -> Duration {
 const CLIENTS: [(usize, &str); 2] = [(1, "1 writer and 1 reader on each node"), (25, "100 clients")];
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn writers_and_readers_of_all_nodes_are_served_soon_after_the_leader_has_been_stopped() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     for (clients, what) in CLIENTS {
@@ -182,6 +183,7 @@ fn writers_and_readers_of_all_nodes_are_served_soon_after_the_leader_has_been_st
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn writers_and_readers_of_all_nodes_are_served_soon_after_the_leaders_machine_is_gone() {
     let (cluster, network) = in_namespaces(&[]);
     for (clients, what) in CLIENTS {

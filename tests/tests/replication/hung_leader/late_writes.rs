@@ -59,6 +59,7 @@ fn write_through(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();
@@ -82,6 +83,7 @@ fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn writes_to_a_leader_without_a_quorum_are_rejected_and_never_applied() {
     let cluster = Cluster::start_with(&[Engine::Embedded; 3], &SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();
@@ -135,6 +137,7 @@ fn undelivered(network: &Network, node: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn writes_that_a_link_delivers_after_it_has_healed_are_not_applied() {
     let (cluster, network) = in_namespaces(&SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();

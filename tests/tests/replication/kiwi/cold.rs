@@ -35,6 +35,7 @@ fn eval(client: &mut Connection, command: &str, script: &str, args: &[&str]) -> 
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn scripts_sorts_and_transactions_fetch_before_they_are_proposed() {
     engine::on_each_kiwi(|engine| {
         // Short values stay in the index, among them the records that scripts keep for themselves.
@@ -76,6 +77,7 @@ fn scripts_sorts_and_transactions_fetch_before_they_are_proposed() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_script_without_a_dry_run_is_suspended_instead_of_rerun_for_each_value() {
     engine::on_each_kiwi(|engine| {
         // The embedded node needs no values, so it does not ask its peer to fetch any.
@@ -128,6 +130,7 @@ fn the_cache_is_warmed_after_a_restart() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_client_that_counts_through_keys_rarely_misses() {
     engine::on_each_kiwi(|engine| {
         let settings = [("storage.keep_values", "0"), ("storage.cache_size", "2097152")];

@@ -127,6 +127,7 @@ fn other_writes_continue_while_a_large_key_is_fetched_to_be_moved() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn pushes_onto_a_long_list_are_coalesced() {
     on_each(|cluster, client| {
         let mut expected: Vec<u64> = (0..20_000).collect();
@@ -240,6 +241,7 @@ fn a_lone_push_onto_a_long_list_waits_for_credit_or_for_the_shutdown() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn many_pushes_at_the_head_write_a_list_once() {
     on_each(|cluster, client| {
         let numbers: Vec<u64> = (0..23_000).collect();
@@ -265,6 +267,7 @@ fn only_a_node_whose_client_waits_pads_its_fetches() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_routine_snapshot_waits_until_clients_have_written_as_much_as_it_copies() {
     const DATA_BYTES: usize = 8 << 20;
     on_each(|cluster, client| {

@@ -111,6 +111,7 @@ fn a_kiwi_whose_content_differs_is_not_detached() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn large_sets_are_verified_member_by_member_without_listing_them() {
     engine::on_each_kiwi(|engine| {
         let cluster = start(engine, &[]);

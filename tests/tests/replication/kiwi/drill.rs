@@ -118,6 +118,7 @@ fn megabytes(directory: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
     let size: u64 = std::env::var("DRILL_MB").map_or(4, |text| text.parse().unwrap());
     let parts = size * 1_000_000 / PART_BYTES;

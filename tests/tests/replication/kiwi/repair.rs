@@ -62,6 +62,7 @@ fn the_background_comparison_repairs_changed_keys_unasked() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_is_rebuilt_if_too_many_keys_are_lost_or_no_peer_has_the_value() {
     engine::on_each_kiwi(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
@@ -87,6 +88,7 @@ fn a_node_is_rebuilt_if_too_many_keys_are_lost_or_no_peer_has_the_value() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configuration() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start_shipped(&[engine; 3], &ALL_ON_KIWI);
@@ -122,6 +124,7 @@ fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configu
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn up_to_256_lost_keys_are_repaired_in_place() {
     engine::on_each_kiwi(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);

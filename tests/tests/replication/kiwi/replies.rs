@@ -30,6 +30,7 @@ fn reply(client: &mut Client, line: &str) -> Frame {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn every_command_of_kiwi_replies_like_kiwi_or_like_redis() {
     assert_eq!(CALLS.lines().map(name).collect::<BTreeSet<_>>().len(), KIWI_COMMANDS);
     let redis = Stock::start(Flavor::Redis8, &[]);

@@ -176,6 +176,7 @@ fn the_backlog_counts_changes_that_are_only_in_memory() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_leader_whose_kiwi_hangs_raises_an_alarm_and_transfers_leadership() {
     engine::on_each_kiwi(|engine| {
         // With this timeout, only the check for an unresponsive Kiwi can detect the hang.
@@ -235,6 +236,7 @@ fn assert_flushing_resumes(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn flushing_pauses_after_a_crash_only_if_requests_were_in_flight() {
     let mut cluster = start_with_long_settle_time(Engine::StandIn);
     wait_until_idle(&cluster);
@@ -257,6 +259,7 @@ fn flushing_pauses_after_a_crash_only_if_requests_were_in_flight() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_failed_check_of_an_idle_kiwi_does_not_pause_flushing() {
     let mut cluster = Cluster::prepare(&[Engine::StandIn], &ALL_ON_KIWI);
     cluster.kiwi_mut(0).options = ["--unavailable-for", "3"].map(str::to_owned).to_vec();

@@ -60,6 +60,7 @@ fn adopt(engine: Engine, kiwi_buffer: usize, settings: &[(&str, &str)]) -> Clust
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn large_keys_are_adopted_in_a_few_requests() {
     in_own_namespace(|engine| {
         let cluster = adopt(engine, 64 << 20, &[]);
@@ -71,6 +72,7 @@ fn large_keys_are_adopted_in_a_few_requests() {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn pages_shrink_if_kiwi_was_started_with_a_smaller_buffer() {
     in_own_namespace(|engine| drop(adopt(engine, 16 << 10, &[("storage.timeout", "6s")])));
 }

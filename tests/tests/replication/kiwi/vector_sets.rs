@@ -30,6 +30,7 @@ fn dry_run(client: &mut Connection) -> (u64, Vec<String>) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::prepare(&[engine], &[]);

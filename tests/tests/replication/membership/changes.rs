@@ -11,6 +11,7 @@ use tests::history::Writers;
 use super::{EMBEDDED, Step, ask, ok, raft_address, run, until, voters, wait_for_voters};
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_without_an_error() {
     let mut cluster = Cluster::prepare(&[], &[]);
     for _ in 0..5 {
@@ -51,6 +52,7 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_without_an_err
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let writers = Writers::start(8, cluster.ports());
@@ -217,6 +219,7 @@ fn a_new_node_can_replace_the_leader() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_dead_voter_is_removed_automatically_if_configured() {
     let settings = [("raft.remove_dead_after", "3s"), ("raft.remove_dead_min_voters", "2")];
     let mut cluster = Cluster::start_with(&[EMBEDDED; 3], &settings);

@@ -11,6 +11,7 @@ use tests::history::Writers;
 use super::{EMBEDDED, ask, ok, raft_address, voters, wait_for_voters};
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_that_returns_from_a_partition_neither_raises_the_term_nor_deposes_the_leader() {
     let cluster = Cluster::start_linked(&[EMBEDDED; 3], &[]);
     let leader = cluster.leader();

@@ -45,6 +45,7 @@ fn a_node_without_members_waits_and_joins_through_its_seeds() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn nodes_that_are_started_in_any_order_form_one_cluster() {
     const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
     for order in ORDERS {
@@ -108,6 +109,7 @@ impl Drop for NameServer {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_node_finds_its_seeds_by_srv_records_and_follows_their_changes() {
     let network = Network::require(2);
     let mut cluster = Cluster::prepare(&[], &[]);

@@ -135,22 +135,26 @@ fn overload(engine: Engine, value_bytes: usize, slow_files: Option<&str>) {
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_cluster_is_stable_under_too_many_small_writes() {
     on_each_engine(|engine| overload(engine, 256, None));
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_cluster_is_stable_under_too_many_1_mb_writes() {
     on_each_engine(|engine| overload(engine, 1_000_000, None));
 }
 
 #[test]
+#[ignore = "make test-all: load"]
 fn a_cluster_with_a_slow_follower_is_stable_under_too_many_1_mb_writes() {
     on_each_engine(|engine| overload(engine, 1_000_000, Some("/data/")));
 }
 
 /// This follower acknowledges entries much faster than it applies them.
 #[test]
+#[ignore = "make test-all: load"]
 fn a_follower_with_a_slow_storage_is_stable_under_too_many_1_mb_writes() {
     on_each_engine(|engine| {
         let storage = if engine.is_kiwi() { "/data/index/" } else { "/data/data/" };

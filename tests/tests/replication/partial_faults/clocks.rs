@@ -12,6 +12,7 @@ use super::{elect, get, health, run, wait_for_alarm};
 const HOUR: i64 = 3_600_000;
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_new_leader_with_a_wrong_clock_expires_nothing_before_the_first_health_round() {
     let settings = [("raft.health_interval", "60s")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_shipped_config("");
@@ -30,6 +31,7 @@ fn a_new_leader_with_a_wrong_clock_expires_nothing_before_the_first_health_round
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_follower_keeps_the_log_time_through_a_step_of_all_clocks_before_the_first_health_round() {
     let settings = [("raft.health_interval", "60s")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_shipped_config("");
@@ -86,6 +88,7 @@ fn absolute_times_are_right(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn absolute_times_recover_after_a_start_with_all_clocks_wrong() {
     for (wrong, restarts) in [(8 * HOUR, true), (-8 * HOUR, false)] {
         let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");

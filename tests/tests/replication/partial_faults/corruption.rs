@@ -80,6 +80,7 @@ fn is_rebuilt(cluster: &mut Cluster, index: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_corrupt_log_is_reported_at_once_and_rebuilt_only_when_the_others_are_a_majority() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_shipped(&[engine; 3], &SCRUB);
@@ -96,6 +97,7 @@ fn a_corrupt_log_is_reported_at_once_and_rebuilt_only_when_the_others_are_a_majo
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_shipped(&[engine; 3], &[]);
@@ -109,6 +111,7 @@ fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
     let mut cluster =
         Cluster::prepare(&[Engine::Embedded; 3], &[("raft.keep_entries", "2")]).with_shipped_config("");
@@ -136,6 +139,7 @@ fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
 
 /// openraft ignores the trigger, and the recreated snapshot has the position of the corrupt one.
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_snapshot_that_becomes_due_while_another_is_recreated_is_taken() {
     let settings = [SCRUB[0], ("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "2")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &settings);
@@ -195,6 +199,7 @@ fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts:
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_last_survivor_is_recovered_up_to_the_corruption_in_its_log() {
     recovers_with_a_corrupt_log(Some(4), false, false);
     recovers_with_a_corrupt_log(None, false, false);
@@ -202,6 +207,7 @@ fn a_last_survivor_is_recovered_up_to_the_corruption_in_its_log() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_last_survivor_keeps_what_its_storage_has_beyond_the_corruption() {
     recovers_with_a_corrupt_log(None, true, false);
     recovers_with_a_corrupt_log(None, true, true);

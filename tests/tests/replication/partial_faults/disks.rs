@@ -63,16 +63,19 @@ fn survives_snapshots_without_space(version: Option<u16>) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_checkpoint_without_space_raises_an_alarm_and_is_retried() {
     survives_snapshots_without_space(None);
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_dump_without_space_raises_an_alarm_and_is_retried() {
     survives_snapshots_without_space(Some(4));
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
     let (mut cluster, disks) = three(&[("raft.keep_entries", "2")], None);
     cluster.kill(2);
@@ -98,6 +101,7 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_whose_storage_stalls_transfers_leadership() {
     let (mut cluster, disks) = three(&[], None);
     make_cold(&mut cluster, 0);
@@ -118,6 +122,7 @@ fn a_leader_whose_storage_stalls_transfers_leadership() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_with_one_cpu_still_reports_its_stalled_storage() {
     // The nodes inherit this thread's affinity.
     let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
@@ -131,6 +136,7 @@ fn a_node_with_one_cpu_still_reports_its_stalled_storage() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() {
     let (mut cluster, disks) = three(&[], None);
     make_cold(&mut cluster, 0);
@@ -152,6 +158,7 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_with_a_slow_disk_transfers_leadership() {
     let (cluster, disks) = three(&[], None);
     let slow = cluster.leader();
@@ -169,6 +176,7 @@ fn a_leader_with_a_slow_disk_transfers_leadership() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn followers_that_wait_for_their_disks_queue_no_elections() {
     let (cluster, disks) = three(&[], None);
     let leader = cluster.leader();
@@ -183,6 +191,7 @@ fn followers_that_wait_for_their_disks_queue_no_elections() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
     let (cluster, disks) = three(&[], None);
     disks[0].inject(DiskFault::Stalled, "/data/log-extent");
@@ -195,6 +204,7 @@ fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_command_that_is_long_on_every_node_causes_no_handover() {
     let (cluster, _disks) = three(&[("limits.script_instructions", "1000000000")], None);
     let mut caller = Client::connect(cluster.nodes[0].port);

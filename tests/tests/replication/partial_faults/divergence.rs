@@ -88,6 +88,7 @@ fn assert_converged(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_write_with_other_effects_is_named_and_repaired_for_each_type() {
     engine::on_each(|engine| {
         let mut cluster = start(&[Engine::Embedded, engine, engine], &[("raft.compare_interval", "0s")]);
@@ -108,6 +109,7 @@ fn a_write_with_other_effects_is_named_and_repaired_for_each_type() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_content() {
     engine::on_each(|engine| {
         let mut cluster = start(&[Engine::Embedded, engine, engine], &[]);
@@ -143,6 +145,7 @@ fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_cont
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn without_a_majority_nothing_is_replaced_until_an_operator_chooses() {
     let mut cluster = start(&[Engine::Embedded; 3], &[]);
     let at = write(&cluster, &["MSET a 0 b 0"]);
@@ -170,6 +173,7 @@ fn without_a_majority_nothing_is_replaced_until_an_operator_chooses() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_repair_survives_a_crash_and_the_diverged_content_is_not_served_again() {
     engine::on_each(|engine| {
         let mut cluster = start(&[engine; 3], &[]);
@@ -192,6 +196,7 @@ fn a_repair_survives_a_crash_and_the_diverged_content_is_not_served_again() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_pass_of_several_slices_completes_under_writes_on_different_backends() {
     let cluster =
         Cluster::start_shipped(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &engine::ALL_ON_KIWI);

@@ -45,6 +45,7 @@ fn count_until(connection: &mut Connection, accepted: bool) -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
     engine::on_each(|engine| {
         let (cluster, _disks) = start(engine, &engine::ALL_ON_KIWI);
@@ -90,11 +91,13 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn with_the_reserve_used_up_every_node_names_the_full_disk() {
     use_up_the_reserves(3);
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_leader_with_space_names_the_used_up_reserves_of_its_followers() {
     use_up_the_reserves(2);
 }
@@ -127,6 +130,7 @@ fn use_up_the_reserves(nodes: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_follow_the_log() {
     engine::on_each(|engine| {
         let (mut cluster, _disks) = start(engine, &[]);
@@ -156,6 +160,7 @@ fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_fo
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
     let (cluster, _disks) = start(Engine::Embedded, &[]);
     let (mut connection, value, mut keys) = (cluster.connect(cluster.leader()), noise(256 << 10), 0);
@@ -171,6 +176,7 @@ fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
 }
 
 #[test]
+#[ignore = "make test-all: needs root"]
 fn a_standalone_node_refuses_writes_and_resumes() {
     let mut solo = Solo::prepare(&[]);
     let _disk = Disk::mount(&solo.data_dir(), "256m").unwrap();

@@ -62,6 +62,7 @@ fn stays_refused(cluster: &mut Cluster, index: usize, reason: &str) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_with_a_conflicting_history_does_not_start_and_keeps_its_data() {
     let (mut cluster, a) = fork();
     let (other, before) = ((a + 1) % 3, cluster.log(a).len());
@@ -75,6 +76,7 @@ fn a_node_with_a_conflicting_history_does_not_start_and_keeps_its_data() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_with_a_conflicting_history_that_cannot_reach_peers_exits_when_the_leader_contacts_it() {
     let (mut cluster, a) = fork();
     (0..3).filter(|other| *other != a).for_each(|other| cluster.link(other).cut_from(cluster.nodes[a].id));
@@ -84,6 +86,7 @@ fn a_node_with_a_conflicting_history_that_cannot_reach_peers_exits_when_the_lead
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     let mut cluster = three();
     let older = [0, 1].map(|index| cluster.dir().join(format!("older-{index}")));
@@ -116,6 +119,7 @@ fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_rolled_back_node_stays_rejected_after_the_detecting_leader_is_gone() {
     let mut cluster = three();
     let leader = cluster.leader();

@@ -17,6 +17,7 @@ fn cut(cluster: &Cluster, one: usize, other: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
     let mut cluster = Cluster::start_linked(&[Engine::Embedded; 5], &[]);
     cluster.wait_for_newest_version();
@@ -33,6 +34,7 @@ fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_with_slow_links_is_replaced() {
     const DELAY: Duration = Duration::from_millis(350);
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
@@ -53,6 +55,7 @@ fn a_leader_with_slow_links_is_replaced() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_slow_leader_steps_down_although_it_still_reaches_its_followers() {
     const DELAY: Duration = Duration::from_millis(250);
     // The followers do not time out unless the leader stops its appends.
@@ -78,6 +81,7 @@ fn a_slow_leader_steps_down_although_it_still_reaches_its_followers() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
     const SENT: &str = "raft_proxy_network_peer_sent_bytes_total";
     let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
@@ -94,6 +98,7 @@ fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn only_a_leader_whose_port_is_closed_is_replaced_before_the_election_timeout() {
     const TIMEOUT: Duration = Duration::from_secs(8);
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.election_timeout_max", "8s")]);

@@ -17,6 +17,7 @@ fn wipe(cluster: &mut Cluster, index: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     let writers = Writers::start(2, cluster.ports());
@@ -38,6 +39,7 @@ fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_wiped_member_does_not_vote_and_waits_for_a_majority() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     cluster.kill(2);
@@ -54,6 +56,7 @@ fn a_wiped_member_does_not_vote_and_waits_for_a_majority() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_member_that_joined_through_seeds_rejoins_through_them() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 2], &[]);
     let joiner = cluster.add(Engine::Embedded);
@@ -73,6 +76,7 @@ fn a_member_that_joined_through_seeds_rejoins_through_them() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_second_process_with_the_configuration_of_a_running_member_does_not_evict_it() {
     let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     let original = cluster.command(0);

@@ -65,6 +65,7 @@ impl Filled {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn the_first_failed_read_starts_the_repair_and_a_peer_answers_it() {
     engine::on_each(|engine| {
         let filled = Filled::start(engine, &[]).cold();
@@ -83,6 +84,7 @@ fn the_first_failed_read_starts_the_repair_and_a_peer_answers_it() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_write_that_hits_corruption_on_the_leader_is_applied_once() {
     engine::on_each(|engine| {
         let mut filled = Filled::start(engine, &[]).cold();
@@ -99,6 +101,7 @@ fn a_write_that_hits_corruption_on_the_leader_is_applied_once() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn the_scrub_finds_a_corrupt_data_file() {
     engine::on_each(|engine| {
         let filled = Filled::start(engine, &[("raft.scrub_interval", "1s")]).cold();
@@ -109,6 +112,7 @@ fn the_scrub_finds_a_corrupt_data_file() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn an_index_that_cannot_be_opened_is_rebuilt() {
     engine::on_each_kiwi(|engine| {
         let mut filled = Filled::start(engine, &[]);
@@ -120,6 +124,7 @@ fn an_index_that_cannot_be_opened_is_rebuilt() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_with_a_corrupt_snapshot_and_an_emptied_follower_are_both_repaired() {
     let mut filled = Filled::start(Engine::Embedded, &[]);
     elect(&filled.cluster, 0);
@@ -135,6 +140,7 @@ fn a_leader_with_a_corrupt_snapshot_and_an_emptied_follower_are_both_repaired() 
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_node_whose_checkpoint_is_corrupt_too_fetches_the_storage_without_a_majority() {
     for is_deleted in [true, false] {
         let mut filled = Filled::start(Engine::Embedded, &[("cluster.rejoin", "false")]);
@@ -157,6 +163,7 @@ fn a_node_whose_checkpoint_is_corrupt_too_fetches_the_storage_without_a_majority
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_last_copy_reports_its_corruption_and_serves_what_it_can_until_a_peer_returns() {
     let mut filled = Filled::start(Engine::Embedded, &[]).cold();
     let mut connection = filled.cluster.connect(0);

@@ -15,11 +15,13 @@ use tests::engine;
 use tests::kiwi::Kiwi;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn the_embedded_engine_conforms() {
     check_storage::<EmbeddedAdapter>(|| NoSettings {}).unwrap();
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn the_kiwi_adapter_conforms() {
     engine::on_each_kiwi(|engine| {
         let directory = tempfile::tempdir().unwrap();
@@ -101,6 +103,7 @@ impl Backend for Faulty {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_map_without_atomicity_or_order_fails() {
     for (fault, rule) in [
         (Fault::SplitsBatches, "batches are atomic"),

@@ -36,6 +36,7 @@ fn write_past_the_log(cluster: &Cluster, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_redb_node_and_two_embedded_nodes_stay_equal_through_leader_kills_and_snapshots() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_shipped(&[Redb, Embedded, Embedded], &settings);

@@ -24,6 +24,7 @@ fn with_torn_markers() -> Cluster {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_new_standalone_node_refills_its_kiwi() {
     let mut cluster = with_torn_markers();
     cluster.launch(0);
@@ -33,6 +34,7 @@ fn a_new_standalone_node_refills_its_kiwi() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn another_node_refuses_that_kiwi() {
     let mut cluster = with_torn_markers();
     std::fs::remove_dir_all(cluster.nodes[0].dir.join("data")).unwrap();

@@ -51,17 +51,20 @@ fn cut_in_every_phase(engines: &[Engine], scope: Scope, seed: u64) {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn one_node_survives_a_cut_in_every_phase() {
     cluster_rounds(Scope::OneNode);
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn all_nodes_survive_a_simultaneous_cut_in_every_phase() {
     cluster_rounds(Scope::AllNodes);
 }
 
 /// No peer can hide a loss here.
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_single_member_survives_cuts_from_its_first_start_on() {
     rounds(|engine, seed| {
         let mut site = Site::prepare(&[engine], Scope::AllNodes, seed);
@@ -76,6 +79,7 @@ fn a_single_member_survives_cuts_from_its_first_start_on() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_standalone_node_survives_cuts_from_its_first_start_on() {
     rounds(|engine, seed| {
         let mut site = Site::prepare(&[engine], Scope::AllNodes, seed);
@@ -90,6 +94,7 @@ fn a_standalone_node_survives_cuts_from_its_first_start_on() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_new_data_directory_is_durable_before_the_first_reply() {
     for is_member in ["false", "true"] {
         let mut site = Site::prepare(&[Engine::Embedded], Scope::AllNodes, 0);
@@ -103,6 +108,7 @@ fn a_new_data_directory_is_durable_before_the_first_reply() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn the_check_fails_if_syncs_are_no_ops() {
     let mut site = Site::prepare(&[Engine::Embedded; 3], Scope::AllNodes, seed::seed());
     (0..3).for_each(|node| site.power.ignore_syncs(node));

@@ -14,6 +14,7 @@ const DELAYS: [Duration; 3] = [Duration::from_millis(40), Duration::from_millis(
 const LEADER: usize = 0;
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn no_acknowledged_write_is_lost_or_duplicated_when_the_power_is_cut() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     let mut power = Power::prepare(&mut cluster, &DELAYS);
@@ -45,6 +46,7 @@ fn no_acknowledged_write_is_lost_or_duplicated_when_the_power_is_cut() {
 }
 
 #[test]
+#[ignore = "make test-all: fault injection"]
 fn a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_recovers() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     let power = Power::prepare(&mut cluster, &[Duration::ZERO; 3]);

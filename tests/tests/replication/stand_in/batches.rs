@@ -12,6 +12,7 @@ use tests::raw::Client;
 use super::{on_each_with, stand_in, wait_for};
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_pipeline_on_one_connection_is_slow_and_a_hundred_connections_are_fast() {
     on_each_with(&[], &[], |server| {
         let mut one = server.raw();
@@ -38,6 +39,7 @@ fn a_pipeline_on_one_connection_is_slow_and_a_hundred_connections_are_fast() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn commands_of_one_batch_take_effect_in_any_order() {
     let server = stand_in(&[]);
     let mut clients: Vec<Client> = (0..20).map(|_| server.raw()).collect();
@@ -61,6 +63,7 @@ fn fill(server: &Kiwi) -> Vec<Client> {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_connection_over_the_limit_is_served_when_another_closes() {
     let server = stand_in(&[]);
     let mut clients = fill(&server);
@@ -72,6 +75,7 @@ fn a_connection_over_the_limit_is_served_when_another_closes() {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn a_connection_over_the_limit_is_reset_after_30_seconds() {
     on_each_with(&[], &[], |server| {
         // A real Kiwi counts the startup probe's connection until it notices the close.

@@ -13,6 +13,7 @@ use super::around;
 use crate::unequal::nodes::{self, SHIPPED, SMALL};
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn a_write_whose_encoding_is_around_the_size_of_an_entry_or_of_an_upload_is_applied() {
     let cluster = nodes::start();
     let mut empty = CommandBuffer::default();
@@ -31,6 +32,7 @@ fn a_write_whose_encoding_is_around_the_size_of_an_entry_or_of_an_upload_is_appl
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn incremental_work_completes_around_each_step_size() {
     let cluster = nodes::start();
     let port = cluster.nodes[SMALL].port;
@@ -56,6 +58,7 @@ fn incremental_work_completes_around_each_step_size() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn a_replica_gets_the_writes_that_follow_one_around_the_size_of_its_output_window() {
     let node = Solo::start(&[]);
     let stock = Stock::start(Flavor::Redis8, &["--replicaof", "127.0.0.1", &node.port.to_string()]);

@@ -39,6 +39,7 @@ fn assert_limit(limit: u64, what: &str, mut reply: impl FnMut(u64) -> Frame) {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn each_limit_of_a_command_accepts_its_value_and_refuses_the_next() {
     let node = Solo::start(&[]);
     let ask = |template: &str| pipeline(&mut Client::connect(node.port), &expand(template)).pop().unwrap();
@@ -53,6 +54,7 @@ fn each_limit_of_a_command_accepts_its_value_and_refuses_the_next() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn each_limit_of_the_protocol_accepts_its_value_and_refuses_the_next() {
     let settings = [("limits.max_args", "100"), ("limits.max_bulk_bytes", "1MiB")];
     let node = Solo::start(&settings);
@@ -89,6 +91,7 @@ fn each_limit_of_the_protocol_accepts_its_value_and_refuses_the_next() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn the_number_of_functions_is_limited_across_libraries() {
     let node = Solo::start(&[]);
     let mut client = Client::connect(node.port);

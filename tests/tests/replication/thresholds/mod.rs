@@ -45,21 +45,25 @@ fn check(cases: &[Case], node: usize) {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn requests_and_replies_around_each_threshold_are_served() {
     check(cases::CONNECTION, nodes::SMALL);
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn values_around_each_threshold_of_the_engine_equal_those_of_redis() {
     check(cases::ENGINE, SHIPPED);
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn long_commands_around_each_threshold_equal_those_of_redis() {
     check(cases::LONG, SHIPPED);
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn values_around_each_threshold_of_the_kiwi_adapter_equal_those_of_redis() {
     check(cases::ON_KIWI, KIWI);
 }

@@ -78,6 +78,7 @@ impl Round {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn unequal_nodes_have_equal_content_and_reply_like_redis() {
     let end = Instant::now() + tests::long_form::share(1);
     let (mut cluster, redis, mut rng) =
@@ -93,6 +94,7 @@ fn unequal_nodes_have_equal_content_and_reply_like_redis() {
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn a_large_value_is_whole_or_absent_after_a_flush_at_any_moment_of_its_upload() {
     const STEPS: u32 = 20;
     let cluster = nodes::start();
@@ -116,6 +118,7 @@ fn a_large_value_is_whole_or_absent_after_a_flush_at_any_moment_of_its_upload() 
 }
 
 #[test]
+#[ignore = "make test-all: needs Redis 8"]
 fn the_stored_reply_of_a_read_only_script_does_not_depend_on_the_limits_of_each_node() {
     let cluster = nodes::start();
     for (node, reply) in [(SHIPPED, "[+OK, :1]"), (SMALL, "ran for too long")] {

@@ -173,6 +173,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn the_parser_and_the_writer_agree_on_the_value_limit() {
         for values in MAX_VALUES - 1..=MAX_VALUES + 1 {
             let text = format!("[{}0]", "0,".repeat(values - 2));
@@ -186,6 +187,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn a_document_is_accepted_up_to_the_byte_limit() {
         for size in MAX_BYTES - 1..=MAX_BYTES + 1 {
             let text = Text::of(&"x".repeat(size - 2).into(), &mut Budget::default());

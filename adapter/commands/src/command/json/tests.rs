@@ -113,6 +113,7 @@ fn no_write_makes_a_document_too_deep() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn hostile_paths_and_sizes_are_refused_and_change_nothing() {
     let mut keyspace = MemoryKeyspace::new(1);
     let mut call = |line: String| run(&mut keyspace, &line);

@@ -126,6 +126,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn scripts_that_are_in_use_or_loaded_survive_both_limits() {
         for (padding, fitting) in [(0, MAX_SCRIPTS), (900_000, MAX_BYTES / 900_000 + 1)] {
             let mut keyspace = MemoryKeyspace::new(1);

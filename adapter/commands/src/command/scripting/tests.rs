@@ -54,6 +54,7 @@ fn a_script_reads_and_writes_and_is_found_by_its_hash_from_then_on() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_script_that_exceeds_a_limit_is_rolled_back() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["SET", "k", "v"]).unwrap();

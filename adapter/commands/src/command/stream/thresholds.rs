@@ -74,6 +74,7 @@ fn approximate_trimming_respects_the_node_size_and_the_default_limit() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn deliveries_and_claims_are_capped_by_count() {
     let cap = read::MAX_DELIVERED.0;
     for len in around(cap) {

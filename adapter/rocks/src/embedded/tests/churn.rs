@@ -71,6 +71,7 @@ fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
 }
 
 #[test]
+#[ignore = "make test-all: timing"]
 fn data_created_and_deleted_between_two_seals_is_never_written() {
     for version in [OLD, NEW] {
         let node = Node::at(version);

@@ -113,6 +113,7 @@ fn any_call(rng: &mut StdRng) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn both_storages_agree_under_random_database_commands() {
     for seed in 0..12 {
         let mut rng = StdRng::seed_from_u64(seed);

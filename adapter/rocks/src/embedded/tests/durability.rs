@@ -61,6 +61,7 @@ fn after_a_crash_the_data_matches_the_stored_position() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn flushes_that_rocksdb_makes_by_itself_keep_all_families_at_one_position() {
     let (dir, store) = new_store();
     store.keep_files();

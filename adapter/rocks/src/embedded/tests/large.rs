@@ -8,6 +8,7 @@ use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_string_of_100_mib_is_written_patched_and_read_in_parts() {
     let (_dir, store) = new_store();
     let mut value: Vec<u8> = (0..100 * MIB).map(|n| (n / 1000) as u8).collect();

@@ -194,11 +194,13 @@ fn seed() -> u64 {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn replicas_agree_in_the_extended_format() {
     play(seed(), 500, 0);
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn replicas_agree_across_finalization() {
     play(seed().wrapping_add(1), 700, 300);
 }

@@ -391,11 +391,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn every_primitive_matches_the_memory_keyspace(ops in prop::collection::vec((0_u8..5, op()), 1..120)) {
         play(&ops, usize::MAX);
     }
 
     #[test]
+    #[ignore = "make test-all: slow"]
     fn spilling_is_invisible_to_reads(ops in prop::collection::vec((0_u8..3, op()), 1..120)) {
         play(&ops, 2000);
     }

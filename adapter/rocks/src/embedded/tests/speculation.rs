@@ -141,6 +141,7 @@ fn adopted(content: &str, long: &str, meanwhile: &str) -> usize {
 const UNRELATED: &str = "SET other 1; RPUSH more 1; EXISTS k to";
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn commands_with_many_arguments_are_adopted() {
     for (content, long) in [
         ("DEL k", "SADD k m#"),
@@ -154,6 +155,7 @@ fn commands_with_many_arguments_are_adopted() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn copies_and_stored_results_are_adopted() {
     for (content, long) in [
         ("ZADD k #,m#; EXPIRE k 100; RPUSH to e#", "COPY k to REPLACE"),
@@ -165,6 +167,7 @@ fn copies_and_stored_results_are_adopted() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_result_is_discarded_when_anything_that_it_depends_on_has_changed() {
     for (content, long, meanwhile) in [
         ("RPUSH k e#", "COPY k to", "LSET k 7 changed"),
@@ -180,6 +183,7 @@ fn a_result_is_discarded_when_anything_that_it_depends_on_has_changed() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_result_is_discarded_when_rows_have_changed_under_an_equal_record() {
     let stream = "XADD k %-1 f v; XGROUP CREATE k g 0; XREADGROUP GROUP g c COUNT 2 STREAMS k >";
     let read = "XREADGROUP GROUP g c COUNT 1 NOACK STREAMS k >";

@@ -49,6 +49,7 @@ fn write_during_outage(archive: &Archive, nodes: usize) -> (Cluster, [(u64, Stri
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_outage_shows_on_every_node_and_the_next_leader_fills_the_archive_without_a_gap() {
     let archive = Archive::new();
     let (mut cluster, [_, during]) = write_during_outage(&archive, 3);
@@ -62,6 +63,7 @@ fn an_outage_shows_on_every_node_and_the_next_leader_fills_the_archive_without_a
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn beyond_max_log_bytes_the_log_is_purged_and_the_gap_is_reported() {
     let archive = Archive::new().with("max_log_bytes", "0");
     let (cluster, [before, during]) = write_during_outage(&archive, 1);
@@ -126,6 +128,7 @@ fn retention_deletes_only_our_files_that_no_kept_backup_needs() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_test_restore_finds_a_damaged_backup() {
     tests::engine::on_each(|engine| {
         let archive = Archive::new().with("verify_interval", "1s");

@@ -64,16 +64,19 @@ pub(super) fn undo_flushall(archive: &Archive, engine: Engine) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_flushall_is_undone_across_a_leader_kill() {
     undo_flushall(&Archive::new(), Engine::Embedded);
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_flushall_is_undone_on_kiwi() {
     engine::on_each_kiwi(|engine| undo_flushall(&Archive::new(), engine));
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn an_export_stops_at_a_time_and_never_passes_a_missing_or_corrupt_file() {
     let archive = Archive::new();
     let cluster = Cluster::start_with(&[Engine::Embedded], &archive.settings(&[]));
@@ -132,6 +135,7 @@ fn an_export_stops_at_a_time_and_never_passes_a_missing_or_corrupt_file() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn backups_and_log_are_encrypted_and_a_new_passphrase_brings_a_new_backup() {
     let archive = Archive::new().encrypted("first");
     let mut cluster = Cluster::start_with(&[Engine::Embedded], &archive.settings(&[]));

@@ -123,6 +123,7 @@ fn assert_restores(archive: &Archive, options: &str, (index, digest): &(u64, Str
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_node_without_a_quorum_gives_a_backup_only_on_request_and_marks_it() {
     let settings = [("listen.consistency", "eventual")];
     let mut cluster = Cluster::start_with(&[tests::engine::Engine::Embedded; 3], &settings);

@@ -10,6 +10,7 @@ use tests::solo::Solo;
 use super::{Archive, alone, assert_restores, info, number, wait_for_backup, wait_until_archived};
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_restart_continues_the_timeline_and_a_rolled_back_or_recreated_cluster_begins_another() {
     let archive = Archive::new();
     let mut cluster = Cluster::prepare(&[Embedded], &archive.settings(&[]));

@@ -92,6 +92,7 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn multi_page_copies_replace_the_destination_and_keep_the_ttl() {
     for kind in [
         Kind::String,
