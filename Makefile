@@ -315,9 +315,9 @@ simulate: deps-build
 # The crates of this repository are compiled once more, with counters; RocksDB is not. What was found is in the directory
 # that is named, for FUZZ seconds for each target, and is there the next time.
 fuzz: deps-build
-	$(CARGO_OPTIMIZED) build --locked --package fuzz --bin fuzz-seeds
-	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/scripts/fuzz-rustc $(CARGO_OPTIMIZED) build --locked --package fuzz \
-	  --features fuzzer $(foreach target,$(FUZZ_TARGETS),--bin fuzz-$(target))
+	$(CARGO_OPTIMIZED) build --locked --workspace --bin fuzz-seeds
+	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/scripts/fuzz-rustc $(CARGO_OPTIMIZED) build --locked --workspace \
+	  --features fuzz/fuzzer $(foreach target,$(FUZZ_TARGETS),--bin fuzz-$(target))
 	@for target in $(FUZZ_TARGETS); do \
 	  corpus=$(CARGO_TARGET_DIR)/fuzz/$$target; \
 	  $(OPTIMIZED_DIR)/fuzz-seeds $$target $$corpus && echo "$$target: $$corpus" && \

@@ -6,7 +6,7 @@
 //! | empty | has an identity | is a member of that cluster |
 //! | empty | has none | is unclustered: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or uses `cluster.join` |
 //!
-//! A [replacement](crate::repair::replacement) uses its stored identity, regardless of the configured id and members.
+//! A [replacement] uses its stored identity, regardless of the configured id and members.
 //!
 //! The file `entry` is written before the identity. It tells a node that restarts with an empty log how to continue: a
 //! founder forms its cluster, and a joined node asks the recorded members for admission.

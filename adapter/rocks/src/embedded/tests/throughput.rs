@@ -1,5 +1,5 @@
 //! How long applying takes. Not a test: run it with
-//! `cargo test --release -p adapter throughput -- --ignored --nocapture`.
+//! `cargo test --release -p adapter-rocks throughput -- --ignored --nocapture`.
 
 #![allow(clippy::print_stdout, reason = "it is there to print")]
 
