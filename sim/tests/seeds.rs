@@ -2,22 +2,11 @@
 
 #![cfg(test)]
 
-use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// The simulator in `BIN_DIR`, which holds an optimized build, or else the one that Cargo built for this test.
-fn simulator() -> PathBuf {
-    match std::env::var_os("BIN_DIR").filter(|directory| !directory.is_empty()) {
-        Some(directory) => Path::new(&directory).join("simulate"),
-        None => env!("CARGO_BIN_EXE_simulate").into(),
-    }
-}
 
 /// Runs the simulator and returns whether it passed, with its output.
 fn simulate(arguments: &str) -> (bool, String) {
-    let simulator = simulator();
-    let output = Command::new(&simulator).args(arguments.split(' ')).output();
-    let output = output.unwrap_or_else(|error| panic!("cannot run {}: {error}", simulator.display()));
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
