@@ -161,6 +161,8 @@ fn a_backup_that_finds_the_disk_full_keeps_the_old_file() {
     assert!(!full.status.success() && stderr_of(&full).contains("No space left"), "{}", stderr_of(&full));
     assert_eq!(names(&dir), ["backup"]);
     assert_eq!(fs::read(&file).unwrap(), b"precious");
+    // Unlike the lazy unmount on drop, this fails if a file is still open.
+    assert!(Command::new("umount").arg(&dir).status().unwrap().success());
     // The node still works.
     let file = cluster.dir().join("backup");
     backup(&cluster, 0, &file);
