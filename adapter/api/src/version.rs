@@ -7,7 +7,7 @@
 pub const FIRST: u16 = 1;
 
 /// The newest implemented version.
-pub const CURRENT: u16 = 6;
+pub const CURRENT: u16 = 7;
 
 // Version 2.
 
@@ -121,3 +121,8 @@ pub const WITH_LCS_COST: u16 = 6;
 pub const WITH_REVOKED_FIRST_ARGS: u16 = 6;
 /// A command that is rejected with `OOM` or `LOADING` in the log does not use its `RAFT.ONCE` sequence number.
 pub const WITH_RETRYABLE_REJECTIONS: u16 = 6;
+
+// Version 7.
+
+/// Each command is metered against the limits in its entry, and is rolled back if it exceeds one.
+pub const WITH_METER: u16 = 7;

@@ -102,7 +102,7 @@ fn finalizing_fails_until_the_leader_is_upgraded() {
         let port = cluster.nodes[cluster.leader()].port;
         wait_for("a healthy cluster", || ctl(port, &["health"]).status.success());
         if index == leader {
-            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 6");
+            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 7");
         } else {
             fails(port, &["version", "--finalize"], 1, "versions up to 4, not 6: upgrade it first");
         }

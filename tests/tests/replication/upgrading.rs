@@ -15,7 +15,7 @@ use tests::ledger::Ledgers;
 
 /// The cluster version before the upgrade.
 const BEFORE: u16 = 1;
-const NEWEST: u16 = 6;
+const NEWEST: u16 = 7;
 
 fn versions(cluster: &Cluster, index: usize) -> Option<(u16, u16)> {
     let status = cluster.status(index)?;
@@ -116,13 +116,13 @@ fn upgrade(engine: Engine) {
         assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
     }
 
-    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 6".to_owned())));
+    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 7".to_owned())));
     for index in 0..3 {
         wait_for("the new version on all nodes", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
     }
     assert_eq!(
         finalize(&cluster, 2),
-        Ok(Value::SimpleString("OK 6".to_owned())),
+        Ok(Value::SimpleString("OK 7".to_owned())),
         "a second time changes nothing"
     );
     let added = ask::<String>(&mut cluster.connect(1), "XADD s 1-1 f v");
@@ -135,7 +135,7 @@ fn upgrade(engine: Engine) {
     cluster.launch(1);
     let code = cluster.wait_for_end(1);
     let log = cluster.log(1);
-    let refusal = "the cluster has been finalized at version 6, but this binary supports versions up to 1";
+    let refusal = "the cluster has been finalized at version 7, but this binary supports versions up to 1";
     assert!(code.is_some_and(|code| code != 0) && log.contains(refusal), "{code:?}\n{log}");
     cluster.nodes[1].speaks = None;
     cluster.launch(1);
@@ -175,7 +175,7 @@ fn a_new_cluster_starts_at_the_newest_version_and_rejects_older_binaries() {
     cluster.wait_for_newest_version();
     assert_eq!(versions(&cluster, 2), Some((NEWEST, NEWEST)));
     let told: String = ask(&mut cluster.connect(1), "INFO raft").unwrap();
-    assert!(told.contains("raft_cluster_version:6\r\nraft_newest_version:6\r\n"), "{told}");
+    assert!(told.contains("raft_cluster_version:7\r\nraft_newest_version:7\r\n"), "{told}");
 
     let old = cluster.add(Engine::Embedded);
     cluster.nodes[old].speaks = Some(BEFORE);

@@ -1,0 +1,1 @@
+//! Commands that exceed the limits of the meter.

@@ -1,0 +1,1 @@
+//! A command that cannot be applied, and voiding it.
