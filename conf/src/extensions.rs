@@ -7,11 +7,26 @@
 use crate::config::ClusterConfig;
 
 /// The options that have no field in a section of [`ClusterConfig`]. See `docs/rust-api.md` for how to add one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Extensions {
+    /// The memory limit of one command, script or transaction, in bytes.
+    pub command_memory: u64,
+    /// Its limit on work, in steps.
+    pub command_work: u64,
     #[cfg(test)]
     probe: bool,
+}
+
+impl Default for Extensions {
+    fn default() -> Self {
+        Self {
+            command_memory: 640 << 20,
+            command_work: 100_000_000,
+            #[cfg(test)]
+            probe: false,
+        }
+    }
 }
 
 impl ClusterConfig {

@@ -130,14 +130,7 @@ pub fn batch(bytes: &[u8]) {
     if batch.form() != adapter::batch::BatchKind::Commands {
         return;
     }
-    let (mut commands, mut args, mut again) = (batch.commands(), Vec::new(), CommandBuffer::default());
-    loop {
-        match commands.next_into(&mut args) {
-            Ok(true) => again.push_in(commands.database(), &args),
-            Ok(false) => break,
-            Err(_) => return,
-        }
-    }
+    let Ok(again) = batch.commands().rewrite(|_| true) else { return };
     let again = Batch::new(batch.now_ms(), batch.seed(), [&again]);
     assert_eq!(again.raw(), batch.raw());
 }

@@ -23,8 +23,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use adapter::error::is_disk_full;
-use adapter::{Adapter, Reply, Run, StorageError};
+use adapter::{Adapter, Batch, Reply, Run, StorageError};
 
+use crate::apply::parts::{self, AppliedRun};
 use crate::host;
 
 /// How often the free space is measured, and a failed write is retried.
@@ -89,6 +90,10 @@ pub(crate) struct DiskSpace {
     has_declined: AtomicBool,
     /// The [`Room`] for the writes of clients, which also depends on the other members.
     for_clients: AtomicU8,
+    /// The free bytes beside the reserve and unflushed data.
+    pub(crate) headroom: Measurement,
+    /// The same for the members that a write needs.
+    pub(crate) quorum_headroom: Measurement,
     /// Writes that wait for space.
     waiting: AtomicUsize,
     is_closed: AtomicBool,
@@ -113,6 +118,26 @@ impl Shortage {
             storage.reclaim();
         }
         is_due
+    }
+}
+
+/// A number of free bytes, which is unlimited until it has been measured.
+#[derive(Debug)]
+pub(crate) struct Measurement(AtomicU64);
+
+impl Default for Measurement {
+    fn default() -> Self {
+        Self(u64::MAX.into())
+    }
+}
+
+impl Measurement {
+    pub(crate) fn get(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+
+    pub(crate) fn set(&self, bytes: u64) {
+        self.0.store(bytes, Relaxed);
     }
 }
 
@@ -175,6 +200,7 @@ impl DiskSpace {
         let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
         // The log can be purged only after a flush, so there must always be room for one.
         let unflushed = storage.unflushed_bytes();
+        self.headroom.set((free + held).saturating_sub(reserve + unflushed));
         // After a failed flush, a storage resumes only once a write buffer fits, which a small reserve does not cover.
         let uncovered =
             (config.load().storage.write_buffer_bytes as u64).saturating_sub(reserve).min(4 * reserve);
@@ -229,15 +255,25 @@ impl DiskSpace {
     }
 
     /// Applies a run, and waits for as long as the disk is too full for it.
-    pub(crate) async fn apply(
+    pub(crate) async fn apply(&self, adapter: &dyn Adapter, run: &Run) -> Result<AppliedRun, StorageError> {
+        parts::apply_all(adapter, run, |start| self.apply_from(adapter, run, start)).await
+    }
+
+    async fn apply_from(
         &self,
         adapter: &dyn Adapter,
         run: &Run,
+        start: usize,
     ) -> Result<Vec<Vec<Reply>>, StorageError> {
+        let is_committed = || {
+            let (reached, ends) =
+                (adapter.applied().position, run.batches[start..].iter().filter_map(Batch::end_position));
+            ends.chain([&run.position]).any(|end| *end == reached)
+        };
         let mut waiting = None;
         loop {
-            match adapter.apply(run.clone()).await {
-                Err(StorageError::DiskFull(_)) if adapter.applied().position != run.position => {}
+            match adapter.apply(parts::rest(run, start)).await {
+                Err(StorageError::DiskFull(_)) if !is_committed() => {}
                 applied => return applied,
             }
             waiting.get_or_insert_with(|| self.wait());

@@ -144,10 +144,10 @@ impl Consensus for Direct {
         let position = Position { index, ..Position::default() };
         let _running = self.busy.begin();
         match self.space.apply(&*self.adapter, &Run { batches: vec![batch], position }).await {
-            Ok(mut replies) => {
+            Ok(mut applied) => {
                 self.checkpointer.reached(index);
                 let committed = |replies| Outcome::Done(Committed { index, replies });
-                replies.pop().map_or(Outcome::Unknown, committed)
+                applied.replies.pop().map_or(Outcome::Unknown, committed)
             }
             Err(error) => {
                 // The storage's state is unknown, so further replies could be wrong.
@@ -204,6 +204,10 @@ impl DataService for StandaloneService {
 
     fn room(&self) -> Room {
         self.space.room()
+    }
+
+    fn disk_headroom(&self) -> u64 {
+        self.space.headroom.get()
     }
 
     fn seen_upto(&self) -> u64 {

@@ -12,6 +12,7 @@
 //! | [`effects`] | changes as commands, for stock Redis and Valkey replicas |
 //! | [`effect_hash`] | a hash of each batch's changes, to compare replicas |
 //! | [`snapshot`] | the engine-neutral snapshot stream and the content digest |
+//! | [`usage`] | the resources that a command uses |
 //! | [`version`] | the cluster version that each feature needs |
 //! | [`slow_reads`] | the limit on concurrent slow reads |
 //! | [`durable_file`] | crash-safe file operations |
@@ -31,6 +32,7 @@ pub mod keyspace;
 pub mod reserved;
 pub mod slow_reads;
 pub mod snapshot;
+pub mod usage;
 pub mod version;
 
 mod activity;

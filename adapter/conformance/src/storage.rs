@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::io::Cursor;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use adapter_api::batch::Scope;
 use adapter_api::events::{Event, EventInterest, Listener};
 use adapter_api::snapshot::{Origin, SliceStart};
+use adapter_api::usage::Usage;
 use adapter_api::{
     Adapter, Backend, Batch, CommandBuffer, DatabaseKey, Location, OpenContext, Position, Run, Snapshot,
     version,
@@ -186,6 +188,11 @@ impl Pair<'_> {
                 };
                 commands
                     .push_in(Some(call.database), &call.args.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
+            }
+            if self.random.random_ratio(1, 3) {
+                // Limits that stop some commands halfway.
+                let limits = Usage::new(self.random.random_range(0..400), self.random.random_range(0..20), 0);
+                commands = commands.in_scope(Scope::new(limits));
             }
             index += 1;
             batches.push(

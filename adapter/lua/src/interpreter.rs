@@ -57,6 +57,7 @@ pub enum StateKind {
 
 /// Runs scripts one at a time. It is not `Send`, so each worker thread has its own.
 pub struct Interpreter {
+    instructions_used: u64,
     limits: Limits,
     /// A warm state for each of the [`CostModel`], once it is needed.
     warm: [Option<Warm>; 3],
@@ -97,7 +98,7 @@ enum Called<'a> {
 impl Interpreter {
     /// An interpreter with an empty cache.
     pub fn new(limits: Limits) -> Result<Self, Failed> {
-        let mut interpreter = Self { limits, warm: [None, None, None] };
+        let mut interpreter = Self { instructions_used: 0, limits, warm: [None, None, None] };
         interpreter.warm()?;
         Ok(interpreter)
     }
@@ -176,6 +177,11 @@ impl Interpreter {
         Ok(library)
     }
 
+    /// The instructions of the last run of a script or function.
+    pub fn instructions_used(&self) -> u64 {
+        self.instructions_used
+    }
+
     /// Forgets the warm state and everything compiled (SCRIPT FLUSH, FUNCTION FLUSH).
     pub fn reset(&mut self) -> Result<(), Failed> {
         self.warm = [None, None, None];
@@ -197,8 +203,16 @@ impl Interpreter {
             StateKind::Warm if called.source().len() > limits.source || given > limits.room / 4 => {
                 Err(Failed::NeedsRoom)
             }
-            StateKind::Warm => self.warm()?.run(called, keys, args, &limits, false, host),
-            StateKind::Fresh => Warm::new(limits.prices)?.run(called, keys, args, &limits, true, host),
+            StateKind::Warm | StateKind::Fresh => {
+                let mut fresh =
+                    matches!(room, StateKind::Fresh).then(|| Warm::new(limits.prices)).transpose()?;
+                let is_fresh = fresh.is_some();
+                let state = fresh.as_mut().map_or_else(|| self.warm(), Ok)?;
+                state.sandbox.run.take_used();
+                let result = state.run(called, keys, args, &limits, is_fresh, host);
+                self.instructions_used = state.sandbox.run.take_used();
+                result
+            }
         }
     }
 }

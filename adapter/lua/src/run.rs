@@ -179,6 +179,11 @@ impl Run {
         self.dead.get()
     }
 
+    /// Returns and resets the count of instructions, between runs.
+    pub(crate) fn take_used(&self) -> u64 {
+        self.used.take()
+    }
+
     /// Instructions used so far.
     pub(crate) fn used(&self) -> u64 {
         self.used.get()

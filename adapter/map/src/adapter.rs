@@ -132,14 +132,19 @@ impl MapAdapter {
         let mut txn = writer.begin()?;
         txn.events = self.listeners.begin();
         let mut replies = Vec::with_capacity(run.batches.len());
+        let mut position = &run.position;
         for batch in &run.batches {
             txn.advance(batch.now_ms());
             txn.set_revision(batch.revision());
             replies.push(command::apply_batch(&mut txn, batch, || true)?);
+            if let Some(end) = batch.end_position().filter(|_| txn.events.is_large()) {
+                position = end;
+                break;
+            }
         }
         let (mut events, written) = (std::mem::take(&mut txn.events), txn.rows.changes.len());
-        self.commit(&mut writer, txn, &run.position, self.sync_every_run)?;
-        self.listeners.deliver_effects(&mut events, run.position.index);
+        self.commit(&mut writer, txn, position, self.sync_every_run)?;
+        self.listeners.deliver_effects(&mut events, position.index);
         self.listeners.deliver(&events);
         writer.sweep(written);
         Ok(replies)

@@ -17,6 +17,7 @@ use adapter_api::reserved::ADOPTION;
 use bytes::Bytes;
 
 use super::content::{Content, Ranked, Slot, StoredValue, Value};
+use super::savepoint::Savepoint;
 
 /// A keyspace in memory. A clone is cheap: it shares the content until one of the two changes it.
 #[derive(Debug, Default)]
@@ -31,8 +32,7 @@ pub struct MemoryKeyspace {
     pub(super) cluster_version: Option<u16>,
     /// The databases, each created by its first write.
     pub(super) databases: BTreeMap<u8, Arc<Content>>,
-    /// The databases at the savepoint, if one is set.
-    pub(super) marked: Option<BTreeMap<u8, Arc<Content>>>,
+    pub(super) marked: Option<Savepoint>,
     /// The events to deliver to listeners.
     pub(super) gathered: EventBuffer,
     selected: AtomicU8,

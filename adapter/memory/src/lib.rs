@@ -6,6 +6,7 @@
 mod adapter;
 mod content;
 mod keyspace;
+mod savepoint;
 mod write;
 
 #[cfg(test)]

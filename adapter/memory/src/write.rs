@@ -10,14 +10,27 @@ use bytes::Bytes;
 
 use super::content::{Content, Field, Hash, Ranked, Slot, StoredValue, Value};
 use super::keyspace::MemoryKeyspace;
+use super::savepoint::{Databases, Savepoint};
 
 impl MemoryKeyspace {
-    fn content_mut(&mut self) -> &mut Content {
-        self.content_of(self.selected())
+    fn content_mut(&mut self, key: &[u8]) -> &mut Content {
+        self.content_of(self.selected(), key)
     }
 
-    fn content_of(&mut self, database: u8) -> &mut Content {
+    /// A database, in order to change this key of it.
+    fn content_of(&mut self, database: u8, key: &[u8]) -> &mut Content {
+        if let Some(savepoint) = &mut self.marked {
+            savepoint.save_key(&self.databases, database, key);
+        }
         Arc::make_mut(self.databases.entry(database).or_default())
+    }
+
+    /// All databases, in order to swap or remove them.
+    fn databases_mut(&mut self) -> &mut Databases {
+        if let Some(savepoint) = &mut self.marked {
+            savepoint.save_all(&self.databases);
+        }
+        &mut self.databases
     }
 
     fn stored(&self, key: &[u8]) -> Option<&StoredValue> {
@@ -30,7 +43,7 @@ impl MemoryKeyspace {
         if self.stored(key)?.is_due(now_ms) {
             return None;
         }
-        self.content_mut().value_mut(key)
+        self.content_mut(key).value_mut(key)
     }
 
     /// The value of a key, created empty if the key is missing or expired.
@@ -42,7 +55,7 @@ impl MemoryKeyspace {
             if matches!(kind, Kind::Hash | Kind::Set) {
                 entry.sequence.order = self.order;
             }
-            self.content_mut().put(key, entry);
+            self.content_mut(key).put(key, entry);
         }
         self.existing(key)
     }
@@ -66,7 +79,7 @@ impl MemoryKeyspace {
     fn touch(&mut self, key: &[u8]) {
         self.record_write(key, true);
         let revision = self.revision;
-        self.content_mut().set_revision(key, revision);
+        self.content_mut(key).set_revision(key, revision);
     }
 
     /// Changes an existing hash. `is_left` is false if the change removes its last field.
@@ -74,7 +87,7 @@ impl MemoryKeyspace {
         // Record the event first: after the change, only expired fields may remain.
         self.record_write(key, is_left);
         let revision = self.revision;
-        let content = self.content_mut();
+        let content = self.content_mut(key);
         if let Some(Value::Hash(hash)) = content.value_mut(key) {
             change(hash);
         }
@@ -101,7 +114,7 @@ impl MemoryKeyspace {
         if is_new && hash.stored(field).is_some() {
             self.notify(Class::Hash, "hexpired", key);
         }
-        self.content_mut().resequence(key, |sequence| sequence.put(Kind::Hash, field, value));
+        self.content_mut(key).resequence(key, |sequence| sequence.put(Kind::Hash, field, value));
         let value = Bytes::copy_from_slice(value);
         self.change_hash(key, true, |hash| hash.put(field, Field { value, deadline }));
         Ok(is_new)
@@ -111,7 +124,7 @@ impl MemoryKeyspace {
     fn touch_or_drop(&mut self, key: &[u8]) {
         if self.stored(key).is_some_and(|entry| entry.value.len() == 0) {
             self.record_write(key, false);
-            self.content_mut().take(key);
+            self.content_mut(key).take(key);
         } else {
             self.touch(key);
         }
@@ -147,7 +160,7 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn mark(&mut self) {
         self.gathered.mark();
-        self.marked = Some(self.databases.clone());
+        self.marked = Some(Savepoint::default());
     }
 
     fn keep(&mut self) {
@@ -156,8 +169,8 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn undo(&mut self) {
         self.gathered.undo();
-        if let Some(databases) = self.marked.take() {
-            self.databases = databases;
+        if let Some(savepoint) = self.marked.take() {
+            savepoint.restore(&mut self.databases);
         }
     }
 
@@ -165,7 +178,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let there = self.existing(key).is_some();
         if self.stored(key).is_some() {
             self.record_write(key, false);
-            self.content_mut().take(key);
+            self.content_mut(key).take(key);
         }
         Ok(there)
     }
@@ -174,7 +187,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let due = self.stored(key).is_some_and(|entry| entry.is_due(self.now_ms));
         if due {
             self.record_write(key, false);
-            self.content_mut().take(key);
+            self.content_mut(key).take(key);
         }
         Ok(due)
     }
@@ -182,7 +195,7 @@ impl KeyspaceMut for MemoryKeyspace {
     fn set_deadline(&mut self, key: &[u8], deadline: Option<u64>) -> Outcome<()> {
         if self.existing(key).is_some() {
             self.touch(key);
-            self.content_mut().set_deadline(key, deadline);
+            self.content_mut(key).set_deadline(key, deadline);
         }
         Ok(())
     }
@@ -190,10 +203,10 @@ impl KeyspaceMut for MemoryKeyspace {
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
         if self.existing(from).is_some() {
             self.record_write(from, false);
-            if let Some(entry) = self.content_mut().take(from) {
+            if let Some(entry) = self.content_mut(from).take(from) {
                 self.record_write(to, true);
                 let revision = self.revision;
-                self.content_mut().put(to, StoredValue { revision, ..entry });
+                self.content_mut(to).put(to, StoredValue { revision, ..entry });
             }
         }
         Ok(())
@@ -202,10 +215,10 @@ impl KeyspaceMut for MemoryKeyspace {
     fn move_to(&mut self, key: &[u8], database: u8) -> Outcome<()> {
         if self.existing(key).is_some() {
             self.record_write(key, false);
-            if let Some(entry) = self.content_mut().take(key) {
+            if let Some(entry) = self.content_mut(key).take(key) {
                 self.record_write_in(database, key, true);
                 let revision = self.revision;
-                self.content_of(database).put(key, StoredValue { revision, ..entry });
+                self.content_of(database, key).put(key, StoredValue { revision, ..entry });
             }
         }
         Ok(())
@@ -215,7 +228,7 @@ impl KeyspaceMut for MemoryKeyspace {
         for database in [one, other] {
             self.gathered.changed_all(Some(database));
         }
-        let (of_one, of_other) = (self.databases.remove(&one), self.databases.remove(&other));
+        let (of_one, of_other) = (self.databases_mut().remove(&one), self.databases.remove(&other));
         self.databases.extend(of_one.map(|content| (other, content)));
         self.databases.extend(of_other.map(|content| (one, content)));
         Ok(())
@@ -223,13 +236,14 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn clear_database(&mut self) -> Outcome<()> {
         self.gathered.changed_all(Some(self.selected()));
-        self.databases.remove(&self.selected());
+        let database = self.selected();
+        self.databases_mut().remove(&database);
         Ok(())
     }
 
     fn clear(&mut self) -> Outcome<()> {
         self.gathered.changed_all(None);
-        self.databases.clear();
+        self.databases_mut().clear();
         Ok(())
     }
 
@@ -237,7 +251,7 @@ impl KeyspaceMut for MemoryKeyspace {
         self.record_write(key, true);
         let revision = self.revision;
         let value = Value::String(value.to_vec());
-        self.content_mut().put(key, StoredValue::new(value, deadline, revision));
+        self.content_mut(key).put(key, StoredValue::new(value, deadline, revision));
         Ok(())
     }
 
@@ -277,7 +291,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let database = self.selected();
         due.iter().for_each(|field| self.gathered.field_reaped(database, key, field));
         if !due.is_empty() {
-            self.content_mut()
+            self.content_mut(key)
                 .resequence(key, |sequence| due.iter().for_each(|field| sequence.remove(field)));
             self.change_hash(key, true, |hash| due.iter().for_each(|field| drop(hash.take(field))));
         }
@@ -291,7 +305,7 @@ impl KeyspaceMut for MemoryKeyspace {
             return Ok(false);
         }
         let has_others = self.stored(key).is_some_and(|entry| entry.value.len() > 1);
-        self.content_mut().resequence(key, |sequence| sequence.remove(field));
+        self.content_mut(key).resequence(key, |sequence| sequence.remove(field));
         self.change_hash(key, has_others, |hash| drop(hash.take(field)));
         Ok(true)
     }
@@ -300,7 +314,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let Some(Value::Set(members)) = self.created(key, Kind::Set) else { return Ok(false) };
         let is_new = members.insert(Slot::of(member));
         if is_new {
-            self.content_mut().resequence(key, |sequence| sequence.put(Kind::Set, member, b""));
+            self.content_mut(key).resequence(key, |sequence| sequence.put(Kind::Set, member, b""));
             self.touch(key);
         }
         Ok(is_new)
@@ -310,7 +324,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let Some(Value::Set(members)) = self.existing(key) else { return Ok(false) };
         let removed = members.remove(&Slot::of(member));
         if removed {
-            self.content_mut().resequence(key, |sequence| sequence.remove(member));
+            self.content_mut(key).resequence(key, |sequence| sequence.remove(member));
             self.touch_or_drop(key);
         }
         Ok(removed)

@@ -4,5 +4,6 @@
 
 mod effect_hash;
 mod events;
+mod meter;
 mod slices;
 mod snapshot;

@@ -46,11 +46,11 @@ impl Counts {
         self.lookups.misses += misses;
     }
 
-    /// Counts the commands of the group that failed. There is one reply for each command.
-    pub(super) fn add_failures(&self, caller: &Caller, replies: &[Reply]) {
+    /// Counts the commands of the group that failed. The replies start at the command with the index `first`.
+    pub(super) fn add_failures(&self, caller: &Caller, first: usize, replies: &[Reply]) {
         if replies.iter().any(Reply::is_error) {
             let specs = self.group.iter().flat_map(|(spec, times)| (0..*times).map(|_| *spec));
-            for (spec, _) in specs.zip(replies).filter(|(_, reply)| reply.is_error()) {
+            for (spec, _) in specs.skip(first).zip(replies).filter(|(_, reply)| reply.is_error()) {
                 caller.shared.stats.by_command.failed(spec, 1);
             }
         }

@@ -1,5 +1,6 @@
 //! The subsystems that all connections of a server use. Each owns its state; [`wiring`] connects them to their events.
 
+mod command_limits;
 mod save_queue;
 mod wiring;
 
@@ -40,6 +41,7 @@ pub struct Shared {
     /// Consensus and the storage.
     pub handle: Handle,
     cluster: ClusterView,
+    large_writes: command_limits::LargeWrites,
     /// The adoption of the storage's existing data.
     pub adoption: Arc<Adoption>,
     /// The data limit, and eviction.
@@ -116,6 +118,7 @@ impl Shared {
             users: Users::new(handle.clone(), config.clone()),
             blocked: Blocked::new(handle.clone()),
             cluster: ClusterView::new(handle.clone()),
+            large_writes: command_limits::LargeWrites::default(),
             adoption: Arc::default(),
             eviction: Eviction::new(handle.clone(), config.clone()),
             backups: Arc::new(backup::status::Status::new(&config.load())),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use adapter::command::meter;
 use adapter::command::scripting;
 use raft::Handle;
 
@@ -41,9 +42,11 @@ pub(super) fn respond_to_proxies(shared: &Shared) {
     }));
 }
 
-/// Limits read-only scripts, and observes the commands that scripts call.
+/// Limits reads and read-only scripts, and observes the commands that scripts call.
 pub(super) fn observe_scripts(shared: &Shared) {
-    let limits = &shared.config.load().limits;
+    let config = shared.config.load();
+    let (limits, extensions) = (&config.limits, config.extensions());
+    meter::limit_reads(extensions.command_memory, extensions.command_work);
     scripting::limit_reads(limits.script_instructions, limits.script_memory as u64);
     scripting::calls::observe(Arc::new(ScriptCalls {
         stats: Arc::clone(&shared.stats),

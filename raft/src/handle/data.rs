@@ -36,6 +36,11 @@ pub trait DataService: Send + Sync + 'static {
         Room::Enough
     }
 
+    /// The bytes that the leader and a majority of the voters can still store.
+    fn disk_headroom(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Waits until a local read satisfies `consistency`. `seen` is the highest log index that the session has observed.
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>>;
 

@@ -54,6 +54,8 @@ combine! {
             self.propose(commands);
         fn room(&self) -> Room =>
             Room::Enough;
+        fn disk_headroom(&self) -> u64 =>
+            u64::MAX;
         fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>>;
         fn seen_upto(&self) -> u64;
         fn wait_applied(&self, index: u64, timeout: Duration) -> Boxed<'_, bool>;

@@ -3,6 +3,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `alarms` | faults that a node has found in itself |
+//! | `headroom` | the free disk space of the members |
 //! | [`link`] | one link as this node measures it, with hysteresis |
 //! | [`report`] | the link reports that nodes exchange |
 //! | [`datagram`] | reports over UDP, which reveal one-way packet loss |
@@ -15,6 +16,7 @@
 
 pub(crate) mod alarms;
 mod datagram;
+mod headroom;
 mod judge;
 mod link;
 mod report;
@@ -36,6 +38,7 @@ pub use view::{Fault, HealthView, LinkHealth, LinkState, MemberHealth, MemberSta
 
 use self::alarms::Alarms;
 use self::datagram::{Datagrams, HealthDatagram, Key};
+use self::headroom::Headroom;
 use self::judge::{Debouncer, Evidence};
 use self::link::Link;
 use self::report::{LinkReport, Message, Report, Reports};
@@ -97,6 +100,7 @@ struct State {
     reports: Reports,
     /// The last alarms of each other member. They remain visible after a member has stopped because of one.
     alarms: BTreeMap<NodeId, Vec<Alarm>>,
+    headroom: Headroom,
     shown_links: Debouncer<(NodeId, NodeId), LinkState>,
     shown_members: Debouncer<NodeId, MemberState>,
 }
@@ -138,6 +142,7 @@ impl HealthMonitor {
             heard: BTreeMap::new(),
             reports: Reports::default(),
             alarms: BTreeMap::new(),
+            headroom: Headroom::default(),
             shown_links: Debouncer::default(),
             shown_members: Debouncer::default(),
         };
@@ -253,7 +258,11 @@ impl HealthMonitor {
     }
 
     fn message(&self, state: &State) -> Vec<u8> {
-        wire::encode(&Message { reports: state.told(self.interval), alarms: self.alarms.active() })
+        wire::encode(&Message {
+            reports: state.told(self.interval),
+            alarms: self.alarms.active(),
+            headroom: state.headroom.own,
+        })
     }
 
     fn pools(&self) -> Vec<(NodeId, Arc<Pool>)> {
@@ -283,6 +292,19 @@ impl HealthMonitor {
         // The reply must carry current clock readings.
         state.renew(self.me, self.interval, self.clock.report());
         Ok(self.message(&state))
+    }
+
+    /// Publishes this node's free disk space, and returns that of the members that a write needs.
+    pub(crate) fn share_headroom(
+        &self,
+        own: u64,
+        leader: Option<NodeId>,
+        voters: &[BTreeSet<NodeId>],
+    ) -> u64 {
+        let mut state = self.state();
+        state.headroom.own = (own < u64::MAX).then_some(own);
+        let is_down = |id| state.links.get(&id).is_some_and(|link| link.measured == link::Measured::Down);
+        state.headroom.of_quorum(self.me, leader, voters, is_down)
     }
 
     /// Whether recent probes to a member have failed.
@@ -362,6 +384,7 @@ impl State {
         self.links.retain(|id, _| members.contains(id) && *id != me);
         self.heard.retain(|id, _| members.contains(id));
         self.alarms.retain(|id, _| members.contains(id));
+        self.headroom.keep(&members);
         self.reports.keep(&members);
         self.shown_members.keep(|id| members.contains(&id));
         self.shown_links.keep(|(from, to)| members.contains(&from) && members.contains(&to));
@@ -397,11 +420,12 @@ impl State {
     }
 
     /// Stores the alarms and report of `sender`, and the reports that it relays.
-    fn take(&mut self, Message { reports, alarms }: Message, sender: NodeId, me: NodeId) {
+    fn take(&mut self, Message { reports, alarms, headroom }: Message, sender: NodeId, me: NodeId) {
         let now = boot_clock::best_effort();
         // A node that is starting sends neither.
         if self.roster.contains_key(&sender) && !(reports.is_empty() && alarms.is_empty()) {
             self.alarms.insert(sender, alarms);
+            self.headroom.report(sender, headroom);
         }
         for report in reports {
             if report.node == me || !self.roster.contains_key(&report.node) {
@@ -508,7 +532,7 @@ fn tell_member(node: NodeId, member: NodeId, was: MemberState, state: MemberStat
 
 /// Sends the members the alarm that is stopping this node. They show it until the node reports again.
 pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
-    let body = wire::encode(&Message { reports: Vec::new(), alarms: vec![alarm] });
+    let body = wire::encode(&Message { reports: Vec::new(), alarms: vec![alarm], headroom: None });
     let mut telling = JoinSet::new();
     for pool in members {
         let body = body.clone();

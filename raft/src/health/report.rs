@@ -22,12 +22,15 @@ pub(super) struct Message {
     pub(super) reports: Vec<Report>,
     /// The sender's own alarms. Earlier versions neither send nor read them.
     pub(super) alarms: Vec<Alarm>,
+    /// The bytes that the sender can still store. Earlier versions neither send nor read them.
+    pub(super) headroom: Option<u64>,
 }
 
 impl Message {
     pub(super) fn decode(body: &[u8]) -> Result<Self, Malformed> {
         let (reports, rest) = wire::decode_first(body)?;
-        Ok(Self { reports, alarms: if rest.is_empty() { Vec::new() } else { wire::decode(rest)? } })
+        let (alarms, rest) = if rest.is_empty() { (Vec::new(), rest) } else { wire::decode_first(rest)? };
+        Ok(Self { reports, alarms, headroom: if rest.is_empty() { None } else { wire::decode(rest)? } })
     }
 }
 

@@ -34,6 +34,8 @@ impl Prepared {
         let mut batches = Vec::with_capacity(entries.len());
         let mut admissions = Vec::with_capacity(entries.len());
         let mut hashes = Vec::with_capacity(entries.len());
+        // The position after the newest batch. It is attached once another batch follows.
+        let mut end = None;
         for entry in entries {
             mark.history = mark.history.map(|before| history::chain(before, &entry));
             hashes.extend(mark.history);
@@ -43,6 +45,14 @@ impl Prepared {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(batch) => {
                     if let Some((batch, admission)) = commands(batch, entry.log_id, mark, pieces)? {
+                        if let Some(end) = end.take() {
+                            let previous = batches.pop().map(|previous: Batch| previous.may_end_run_at(end));
+                            batches.extend(previous);
+                        }
+                        if entry.log_id != last {
+                            mark.applied = Some(entry.log_id);
+                            end = Some(mark.position()?);
+                        }
                         batches.push(
                             batch.at_revision(mark.revision(entry.log_id.index)).at_version(mark.version),
                         );

@@ -10,6 +10,7 @@ use openraft::EntryPayload;
 use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
+use crate::apply::parts;
 use crate::backup::Point;
 use crate::types::Entry;
 
@@ -48,7 +49,8 @@ impl Replay {
     pub async fn apply(&mut self, entries: Vec<Entry>) -> Result<(), ReplayError> {
         if let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut self.mark, &mut self.pieces)? {
             run.batches = run.batches.into_iter().map(Batch::silent).collect();
-            self.adapter.apply(run).await?;
+            parts::apply_all(&*self.adapter, &run, |start| self.adapter.apply(parts::rest(&run, start)))
+                .await?;
         }
         Ok(())
     }

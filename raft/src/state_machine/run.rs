@@ -2,18 +2,20 @@
 
 use std::sync::atomic::Ordering;
 
-use adapter::{Reply, Run, running_digest};
+use adapter::effect_hash::BatchHash;
+use adapter::{Run, running_digest};
 use openraft::{AnyError, StorageIOError};
 use tokio::time::Instant;
 
 use super::KiwiStateMachine;
 use super::prepared::Prepared;
+use crate::apply::parts::AppliedRun;
 use crate::repair::rebuild::{self, RebuildError};
 use crate::types::{Entry, LogId, Replies, StorageError};
 
 /// The outcome of executing a run.
 enum Executed {
-    Applied(Vec<Vec<Reply>>),
+    Applied(AppliedRun),
     /// The storage is suspended.
     Skipped,
     /// A rebuild has already installed a snapshot that contains the run.
@@ -42,14 +44,16 @@ impl KiwiStateMachine {
         let _running = self.shared.busy.begin();
         self.shared.watermark.raise(last.index);
         let applied = match self.execute(&run).await.map_err(|error| failed(AnyError::new(&error)))? {
-            Executed::Applied(applied) if applied.len() != expected => {
-                let error =
-                    format!("the storage returned {} lists of replies for {expected} batches", applied.len());
+            Executed::Applied(applied) if applied.replies.len() != expected => {
+                let error = format!(
+                    "the storage returned {} lists of replies for {expected} batches",
+                    applied.replies.len()
+                );
                 return Err(failed(AnyError::error(error)));
             }
             Executed::Applied(applied) => {
-                self.note_effects(&run, &has_batch).await;
-                applied
+                self.note_effects(&run, &has_batch, applied.hashes).await;
+                applied.replies
             }
             Executed::Skipped => {
                 self.shared.quarantine.note_skipped(last.index);
@@ -97,9 +101,9 @@ impl KiwiStateMachine {
     }
 
     /// Records an applied run's effect hashes and digest, which replicas compare.
-    async fn note_effects(&self, run: &Run, has_batch: &[bool]) {
+    async fn note_effects(&self, run: &Run, has_batch: &[bool], hashes: Option<Vec<BatchHash>>) {
         let (shared, last) = (&self.shared, run.position.index);
-        if let Some(hashes) = shared.adapter.listeners().take_hashes() {
+        if let Some(hashes) = hashes {
             shared.effects.note(last, has_batch, hashes);
         }
         if running_digest::may_change(run) {

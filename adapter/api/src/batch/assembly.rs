@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 
 use super::head::Head;
-use super::{Batch, BatchKind, COMMANDS, Commands, HEADER, put_header};
+use super::{Batch, BatchKind, COMMANDS, Commands, HEADER, put_header, scope};
 
 /// Arguments of at least this many bytes are reported as they arrive.
 const LONG_ARGUMENT_BYTES: usize = 1 << 20;
@@ -122,7 +122,7 @@ pub struct WholeUpload<'a> {
 impl<'a> WholeUpload<'a> {
     /// Reads the commands in order.
     pub fn commands(&self) -> Commands<'a> {
-        Commands { rest: &self.raw[HEADER..], left: self.count, database: None }
+        Commands::new(&self.raw[HEADER..], self.count)
     }
 
     /// The offset of one of the upload's arguments in the assembled batch.
@@ -156,6 +156,10 @@ impl Scan {
     /// argument.
     fn step(&mut self, raw: &[u8]) -> Option<Option<Long>> {
         let number = u32::from_le_bytes(*raw.get(self.at..)?.first_chunk()?);
+        if self.arguments == 0 && number == 0 {
+            self.at += scope::BYTES;
+            return Some(None);
+        }
         self.at += size_of::<u32>();
         if self.arguments == 0 {
             self.arguments = Head::decode(number).argc;

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! batch    := commands | piece | last | raise | wrapped
-//! commands := 1 u8 | now_ms u64 | seed u64 | count u32 | command * count
+//! commands := 1 u8 | now_ms u64 | seed u64 | count u32 | (scope? command) * count
+//! scope    := 0 u32 | commands u32 | flags u8 | memory u64 | work u64 | disk u64
 //! command  := head u32 | (length u32 | bytes) * argc
 //! head     := argc, below 2^24, and in its upper 8 bits the database: 0 for a legacy single-database
 //!             command, which uses only database 0; otherwise the database number plus one
@@ -19,15 +20,18 @@
 
 mod assembly;
 mod head;
+mod scope;
 mod wrapped;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 pub use assembly::{Assembly, LongArgument, WholeUpload};
+pub use scope::Scope;
 
 use head::Head;
 
 use crate::error::StorageError;
+use crate::position::Position;
 
 const COMMANDS: u8 = 1;
 const PIECE: u8 = 2;
@@ -59,7 +63,7 @@ impl CommandBuffer {
     /// of the log supports multiple databases.
     pub fn push_in(&mut self, database: Option<u8>, args: &[&[u8]]) {
         let size = 4 + args.iter().map(|arg| 4 + arg.len()).sum::<usize>();
-        self.bytes.reserve(size);
+        self.bytes.reserve(size + scope::BYTES);
         self.bytes.put_u32_le(Head { database, argc: args.len() as u32 }.encode());
         for arg in args {
             self.bytes.put_u32_le(arg.len() as u32);
@@ -76,14 +80,9 @@ impl CommandBuffer {
 
     /// Validates and copies commands that a peer encoded.
     pub fn decode(bytes: &[u8], count: u32) -> Result<Self, StorageError> {
-        let mut rest = bytes;
-        let (mut args, mut all_args) = (Vec::new(), 0);
-        for _ in 0..count {
-            read_command(&mut rest, &mut args)?;
+        let (mut commands, mut args, mut all_args) = (Commands::new(bytes, count), Vec::new(), 0);
+        while commands.next_into(&mut args)? {
             all_args += args.len() as u64;
-        }
-        if !rest.is_empty() {
-            return Err(malformed("bytes after the last command"));
         }
         Ok(Self { bytes: BytesMut::from(bytes), count, args: all_args })
     }
@@ -117,7 +116,7 @@ impl CommandBuffer {
 
     /// Reads the commands in order.
     pub fn commands(&self) -> Commands<'_> {
-        Commands { rest: &self.bytes, left: self.count, database: None }
+        Commands::new(&self.bytes, self.count)
     }
 
     /// Decodes each command into its database number (0 if unspecified) and its arguments.
@@ -148,11 +147,13 @@ pub struct Batch {
     /// No caller on this node is waiting for the replies.
     #[serde(skip)]
     is_silent: bool,
+    #[serde(skip)]
+    end_position: Option<Box<Position>>,
 }
 
 impl Batch {
     fn of(raw: Bytes) -> Self {
-        Self { raw, upload: None, revision: 0, version: 0, is_silent: false }
+        Self { raw, upload: None, revision: 0, version: 0, is_silent: false, end_position: None }
     }
 
     /// Joins commands into a batch. `now_ms` is Unix time in milliseconds; `seed` decides everything random.
@@ -287,6 +288,17 @@ impl Batch {
         self.is_silent
     }
 
+    /// Lets a storage end its run after this batch, at this position.
+    pub fn may_end_run_at(self, position: Position) -> Self {
+        Self { end_position: Some(Box::new(position)), ..self }
+    }
+
+    /// The position that a storage may commit after this batch, if its run has grown large. It then returns replies only
+    /// up to this batch, and receives the others as its next run.
+    pub fn end_position(&self) -> Option<&Position> {
+        self.end_position.as_deref()
+    }
+
     /// The encoded bytes.
     pub fn raw(&self) -> &Bytes {
         &self.raw
@@ -309,7 +321,7 @@ impl Batch {
 
     /// Reads the commands in order.
     pub fn commands(&self) -> Commands<'_> {
-        Commands { rest: &self.raw[HEADER..], left: self.count(), database: None }
+        Commands::new(&self.raw[HEADER..], self.count())
     }
 }
 
@@ -357,9 +369,14 @@ pub struct Commands<'a> {
     rest: &'a [u8],
     left: u32,
     database: Option<u8>,
+    current: scope::Current,
 }
 
 impl<'a> Commands<'a> {
+    fn new(rest: &'a [u8], left: u32) -> Self {
+        Self { rest, left, database: None, current: scope::Current::default() }
+    }
+
     /// Puts the next command's name and arguments into `args`; false after the last one.
     pub fn next_into(&mut self, args: &mut Vec<&'a [u8]>) -> Result<bool, StorageError> {
         if self.left == 0 {
@@ -369,6 +386,7 @@ impl<'a> Commands<'a> {
                 Err(malformed("bytes after the last command"))
             };
         }
+        self.current.advance(&mut self.rest, self.left)?;
         self.left -= 1;
         self.database = read_command(&mut self.rest, args)?;
         Ok(true)

@@ -29,12 +29,7 @@ impl Batch {
 
     /// A batch of those commands for which `keep` yields true, with the same time and seed.
     pub fn retain(&self, mut keep: impl Iterator<Item = bool>) -> Result<Self, StorageError> {
-        let (mut commands, mut args, mut kept) = (self.commands(), Vec::new(), CommandBuffer::default());
-        while commands.next_into(&mut args)? {
-            if keep.next() == Some(true) {
-                kept.push_in(commands.database(), &args);
-            }
-        }
+        let kept = self.commands().rewrite(|_| keep.next() == Some(true))?;
         Ok(Self::new(self.now_ms(), self.seed(), [&kept]))
     }
 }

@@ -12,6 +12,7 @@ use crate::keyspace::{
     FieldVisitor, Flow, Following, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor,
     Order, PairVisitor, Point, RecordVisitor, Replay, ScoreStart, ScoreVisitor,
 };
+use crate::usage::Measured;
 
 /// Adds each successful write to [`EventBuffer::hash`]. It is generic, so that it costs no second virtual call.
 pub struct Hashed<'k, K> {
@@ -75,6 +76,7 @@ impl<K: KeyspaceMut> Keyspace for Hashed<'_, K> {
 impl<K: KeyspaceMut> KeyspaceMut for Hashed<'_, K> {
     forward! {
         fn keeps_revisions() -> bool;
+        fn speculated_usage(args: &[&[u8]]) -> Option<Measured>;
     }
 
     // An adopted result brings its own hash, and `COPY` adds one for either way to copy.
@@ -92,6 +94,7 @@ impl<K: KeyspaceMut> KeyspaceMut for Hashed<'_, K> {
         fn set_replay(replay: Option<Replay>) -> ();
         fn mark() -> ();
         fn keep() -> ();
+        fn spill() -> Outcome<()>;
         fn undo() -> ();
     }
 

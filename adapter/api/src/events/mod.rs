@@ -19,6 +19,7 @@ use crate::effect_hash::{BatchHash, CommandHash};
 use crate::effects::{Effects, Encoded, Gap};
 use crate::keyspace::{DatabaseKey, MAX_DATABASES};
 use crate::reserved::RESERVED;
+use crate::usage::Usage;
 
 /// An event emitted while log entries are applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,6 +173,8 @@ pub struct EventBuffer {
     pub hashes: Option<Vec<BatchHash>>,
     /// The client keys that were created, while a batch runs. Unlike the events, they are collected on every node.
     pub created: Option<CreatedKeys>,
+    /// What the finished batches have used.
+    pub usage: Usage,
 }
 
 /// A report that is deferred until the run is committed.
@@ -191,6 +194,11 @@ struct Reader {
 }
 
 impl EventBuffer {
+    /// Whether the run has used so much that it should [end early](crate::Batch::end_position).
+    pub fn is_large(&self) -> bool {
+        !self.usage.is_within(Usage::new(16 << 20, 4_000_000, 16 << 20))
+    }
+
     /// Whether any listener wants key changes or notifications.
     pub fn is_awaited(&self) -> bool {
         self.changes || self.notifications

@@ -31,6 +31,8 @@ macro_rules! forward_reads {
             fn metered_version() -> Option<u16>;
             fn cluster_version() -> u16;
             fn footprint(key: &[u8], meta: &Meta) -> Outcome<u64>;
+            fn content_bytes(key: &[u8], meta: &Meta, limit: u64) -> Outcome<u64>;
+            fn charge(charge: $crate::usage::Charge<'_>) -> Outcome<()>;
             fn fetch_all(key: &[u8]) -> Outcome<()>;
             fn is_loading() -> Outcome<bool>;
             fn following() -> Outcome<Following>;
@@ -44,6 +46,7 @@ macro_rules! forward_reads {
             fn hash_get(key: &[u8], field: &[u8]) -> Outcome<Option<Bytes>>;
             fn hash_meta(key: &[u8], field: &[u8]) -> Outcome<Option<FieldMeta>>;
             fn hash_has(key: &[u8], field: &[u8]) -> Outcome<bool>;
+            fn hash_value_len(key: &[u8], field: &[u8]) -> Outcome<u64>;
             fn hash_len(key: &[u8]) -> Outcome<u64>;
             fn hash_visit(key: &[u8], from: Point, visit: &mut FieldVisitor<'_>) -> Outcome<()>;
             fn hash_visit_metas(key: &[u8], from: Point, visit: &mut FieldMetaVisitor<'_>) -> Outcome<()>;

@@ -36,6 +36,7 @@ pub mod following;
 pub mod forward;
 pub mod order;
 pub mod ranks;
+pub mod size;
 
 use std::ops::ControlFlow;
 
@@ -46,6 +47,7 @@ pub use order::{ORDERED_FROM_VERSION, Order};
 use crate::Reply;
 use crate::error::Outcome;
 use crate::events::{Class, EventBuffer};
+use crate::usage::{self, Charge, Measured};
 
 /// A type of value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -333,6 +335,15 @@ pub trait Keyspace {
     fn footprint(&self, key: &[u8], meta: &Meta) -> Outcome<u64> {
         Ok(key.len() as u64 + meta.len)
     }
+    /// The exact size of an existing key's string, or of all its live elements, fields, values and records. Returns
+    /// `limit` if there is more.
+    fn content_bytes(&self, key: &[u8], meta: &Meta, limit: u64) -> Outcome<u64> {
+        size::content_bytes_by_walk(self, key, meta, limit)
+    }
+    /// Charges the running command's meter, and fails if that exceeds a limit. A storage does not implement it.
+    fn charge(&self, _charge: Charge<'_>) -> Outcome<()> {
+        Ok(())
+    }
     /// Reports bytes that a command processes besides its keyspace reads and writes. They count towards a script's work
     /// limit.
     fn count_work(&self, _bytes: u64) {}
@@ -386,6 +397,10 @@ pub trait Keyspace {
     /// Whether a field exists. Does not fetch its value.
     fn hash_has(&self, key: &[u8], field: &[u8]) -> Outcome<bool> {
         self.hash_meta(key, field).map(|meta| meta.is_some())
+    }
+    /// The length of a field's value; 0 if it is missing or expired.
+    fn hash_value_len(&self, key: &[u8], field: &[u8]) -> Outcome<u64> {
+        Ok(self.hash_get(key, field)?.map_or(0, |value| value.len() as u64))
     }
     /// The number of live fields. The cost is linear in the number of expired fields that have not been removed yet.
     fn hash_len(&self, key: &[u8]) -> Outcome<u64>;
@@ -513,6 +528,10 @@ pub trait KeyspaceMut: Keyspace {
     fn adopt_speculated(&mut self, _args: &[&[u8]]) -> Outcome<Option<Reply>> {
         Ok(None)
     }
+    /// What the speculative execution of this call has used, if there was one.
+    fn speculated_usage(&self, _args: &[&[u8]]) -> Option<Measured> {
+        None
+    }
 
     /// Notifies a storage that caches [`Keyspace::following`] that the stored value has changed. Must not be called
     /// while a savepoint is set.
@@ -526,6 +545,10 @@ pub trait KeyspaceMut: Keyspace {
     fn keep(&mut self);
     /// Rolls back to the savepoint.
     fn undo(&mut self);
+    /// Writes content to disk that only the last savepoint has kept in memory.
+    fn spill(&mut self) -> Outcome<()> {
+        Ok(())
+    }
 
     /// Removes a key and returns whether it existed. O(1) for the caller, whatever the size.
     fn remove(&mut self, key: &[u8]) -> Outcome<bool>;
@@ -626,6 +649,7 @@ pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>>
     for read in reads {
         match read {
             Ok(value) => values.push(value),
+            Err(stop) if usage::is_exceeded(&stop) => return Err(stopped.unwrap_or(stop)),
             Err(stop) => stopped = Some(stopped.unwrap_or(stop)),
         }
     }

@@ -21,6 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::attribution::BY;
 use super::reworded::{PERMISSIONS_CHANGED, USER_DELETED};
 use super::scripting::SCRIPT;
+use super::wrappers;
 use super::{Call, Flags, Group, Keys, ReadBudget, Spec, in_database, resolve, run_in_entry};
 use crate::acl::User;
 use crate::command::number::format_u64;
@@ -68,7 +69,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         "O(1)",
         "Changes users, if they are still those of a version.",
     ),
-    Spec::nested(AS, -4, G, run_as).keys(Keys::Found(keys_of_as)).with(
+    Spec::nested(AS, -4, G, run_as).keys(Keys::Found(wrappers::keys)).with(
         Flags::INTERNAL,
         "7.2.0",
         "That of the command",
@@ -280,12 +281,6 @@ fn change_selected(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     keyspace.string_put(VERSION, &format_u64(version + 1), None)?;
     keyspace.gathered().users_changed();
     Ok(Reply::Integer(1))
-}
-
-fn keys_of_as(args: &[&[u8]]) -> Vec<usize> {
-    let inner = args.get(3..).unwrap_or_default();
-    let keys = resolve(inner).map(|spec| spec.key_indices(inner)).unwrap_or_default();
-    keys.into_iter().map(|index| index + 3).collect()
 }
 
 fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {

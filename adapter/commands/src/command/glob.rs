@@ -3,6 +3,17 @@
 //! Runs of `*` are folded and the match backtracks only to the last `*`, so the cost is at most pattern length
 //! times text length: no pattern makes it exponential.
 
+use adapter_api::keyspace::Keyspace;
+use adapter_api::usage::Charge;
+
+/// Like [`matches()`], but first charges the worst case. If that exceeds the limit, nothing matches and the command fails.
+pub(super) fn matches_metered(keyspace: &dyn Keyspace, pattern: &[u8], text: &[u8]) -> bool {
+    // Only what follows a `*` is compared repeatedly.
+    let repeated = memchr::memchr(b'*', pattern).map_or(0, |star| pattern.len() - star);
+    let work = pattern.len() as u64 + repeated as u64 * text.len() as u64;
+    keyspace.charge(Charge::Work(work)).is_ok() && matches(pattern, text)
+}
+
 /// Whether the whole text matches the pattern, byte by byte. As in Redis, an empty text matches only the empty pattern,
 /// so callers that want `*` to match everything must special-case it.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {

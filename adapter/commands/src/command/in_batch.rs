@@ -1,30 +1,19 @@
 //! Executes the commands of a batch in order.
 //!
 //! Every node applies a batch, but only one replies to the clients. On the others the batch [is
-//! silent](Batch::is_silent), and read-only commands are skipped. They change nothing, so all nodes end with the same
-//! data.
+//! silent](Batch::is_silent), and reads outside transactions are skipped. They change nothing, so all nodes end with
+//! the same data.
 
 use adapter_api::Reply;
 use adapter_api::batch::Batch;
 use adapter_api::effect_hash::{BatchHash, Hashed};
-use adapter_api::error::{Stop, StorageError};
+use adapter_api::error::{Stop, StorageError, storage_error};
 use adapter_api::keyspace::{KeyspaceMut, Order};
 
 use super::effects::recorded;
+use super::entry_budget::{DEFERRED, EntryBudget, Turn};
 use super::random::SeededRng;
-use super::{
-    Handler, ReadBudget, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting,
-};
-
-/// The read budgets of a batch.
-#[derive(Default)]
-struct ReadBudgets {
-    /// The budget of read-only commands.
-    replies: ReadBudget,
-    /// The budget of all other commands. It can affect what they write, so it must be independent of the reads that
-    /// only one node executes.
-    others: ReadBudget,
-}
+use super::{Handler, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting};
 
 /// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
 /// error has changed nothing.
@@ -64,7 +53,8 @@ fn run_commands(
     // The count is not validated yet, but every command takes at least one byte.
     let most = if batch.is_silent() { 0 } else { (batch.count() as usize).min(batch.raw().len()) };
     let mut replies = Vec::with_capacity(most);
-    let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), ReadBudgets::default());
+    let (mut commands, mut args) = (batch.commands(), Vec::new());
+    let mut budget = EntryBudget::begin(keyspace, batch.version()).map_err(storage_error)?;
     keyspace.set_order(Order::at_version(batch.version()));
     keyspace.set_cluster_version(batch.version());
     missing_keys::begin_batch(keyspace, batch.version());
@@ -73,17 +63,17 @@ fn run_commands(
     while commands.next_into(&mut args)? {
         let seed = SeededRng::call_seed(batch.seed(), number);
         number += 1;
-        let reply = match resolve(&args) {
-            Ok(spec) if batch.is_silent() && only_reads(spec) => continue,
-            Ok(spec) => {
-                let room = if only_reads(spec) { &mut rooms.replies } else { &mut rooms.others };
+        let spec = resolve(&args);
+        let reply = match budget.next(&commands, spec.as_ref().ok().copied(), &args) {
+            Turn::Deferred => Ok(DEFERRED),
+            Turn::Optional(_) if batch.is_silent() => continue,
+            Turn::Optional(room) | Turn::Required(room) => spec.and_then(|spec| {
                 let reply = run_resolved(keyspace, commands.database(), spec, &args, seed, room);
                 if let Some(hash) = hash.as_mut().filter(|_| !only_reads(spec)) {
                     hash.push(called_name(spec, &args), std::mem::take(&mut keyspace.gathered().hash));
                 }
                 reply
-            }
-            Err(stop) => Err(stop),
+            }),
         };
         match reply {
             Err(Stop::Storage(error)) => return Err(error),
@@ -92,7 +82,9 @@ fn run_commands(
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
     }
-    if let Err(Stop::Storage(error)) = missing_keys::end_batch(keyspace) {
+    if let Err(Stop::Storage(error)) =
+        missing_keys::end_batch(keyspace).and_then(|()| budget.finish(keyspace))
+    {
         return Err(error);
     }
     // These effects belong to no command, and must not count for the next batch.

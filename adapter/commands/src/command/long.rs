@@ -5,7 +5,10 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
+use adapter_api::usage::{Measured, Usage};
+use adapter_api::version::WITH_METER;
 
+use super::meter::{self, Budget, Limited};
 use super::{Call, Handler, attribution, nested_call, resolve};
 
 /// A command is long if it has at least this many arguments or source elements.
@@ -58,7 +61,12 @@ pub fn innermost<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
 
 /// The unwrapped command, if it may be long. This check is cheap enough to run on every command.
 pub fn candidate<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
-    innermost(args).filter(|call| cost(call).is_some())
+    innermost(args).filter(|call| is_candidate(call))
+}
+
+/// Whether an unwrapped command may be long.
+pub(super) fn is_candidate(args: &[&[u8]]) -> bool {
+    cost(args).is_some()
 }
 
 /// Whether a [`candidate`] is long, given the current sizes of its keys.
@@ -84,4 +92,18 @@ pub fn run(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]]) -> Outcome<Reply> {
         Handler::Write(run) => run(keyspace, &Call { args, seed: 0 }),
         Handler::Read(_) | Handler::Nested(_) | Handler::Front => Err(Stop::Pending),
     }
+}
+
+/// Like [`run`], and measures the usage if the call is metered. After an error, the keyspace must be discarded.
+pub fn run_within(
+    limits: Usage,
+    keyspace: &mut dyn KeyspaceMut,
+    args: &[&[u8]],
+) -> Outcome<(Reply, Measured)> {
+    if keyspace.cluster_version() < WITH_METER || !meter::applies_to_write(resolve(args)?, args) {
+        return Ok((run(keyspace, args)?, Measured::default()));
+    }
+    let meter = Budget::new(limits).meter(args);
+    let reply = meter.end_call(run(&mut Limited::new(keyspace, &meter), args), true)?;
+    Ok((reply, meter.measured()))
 }

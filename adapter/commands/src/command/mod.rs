@@ -14,6 +14,7 @@ pub mod cluster;
 mod dry_run;
 pub mod effects;
 pub mod effort;
+mod entry_budget;
 pub mod eviction;
 pub mod follow;
 pub mod generic;
@@ -27,6 +28,7 @@ pub mod json;
 pub mod key_spec;
 pub mod list;
 pub mod long;
+pub mod meter;
 pub mod missing_keys;
 mod mpop;
 mod murmur;
@@ -54,6 +56,7 @@ pub mod syntax;
 pub mod text;
 pub mod vector;
 pub mod wall_clock;
+mod wrappers;
 pub mod zset;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -61,6 +64,7 @@ use std::ptr;
 use std::sync::LazyLock;
 
 pub use dry_run::dry_run;
+pub use entry_budget::DEFERRED;
 pub use in_batch::apply_batch;
 pub use in_batch::run_batch;
 pub use spec::{Flags, Group, Handler, Keys, Spec};
@@ -70,6 +74,8 @@ use adapter_api::batch::CommandBuffer;
 use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+use adapter_api::usage::Usage;
+use meter::Budget;
 
 /// One call of a command.
 #[derive(Clone, Copy, Debug)]
@@ -254,10 +260,20 @@ pub fn read(keyspace: &dyn Keyspace, args: &[&[u8]], seed: u64) -> Outcome<Reply
 
 /// Runs a read-only command that is already [`resolve`]d.
 pub fn read_resolved(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+    read_within(Budget::local(), keyspace, spec, &Call { args, seed })
+}
+
+/// Runs a read-only command without limits, for an export that must be complete.
+pub fn read_unlimited(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<Reply> {
+    let budget = Budget::new(Usage::new(u64::MAX, u64::MAX, 0));
+    read_within(budget, keyspace, resolve(args)?, &Call { args, seed: 0 })
+}
+
+fn read_within(mut budget: Budget, keyspace: &dyn Keyspace, spec: &Spec, call: &Call<'_>) -> Outcome<Reply> {
     match spec.handler {
         Handler::Read(run) => {
             admit(keyspace, spec)?;
-            let reply = run(keyspace, &Call { args, seed })?;
+            let reply = budget.read(keyspace, spec, run, call)?;
             // Loading may have started during the read.
             admit(keyspace, spec)?;
             Ok(reply)
@@ -269,31 +285,42 @@ pub fn read_resolved(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]], seed:
     }
 }
 
-/// The maximum total size of the read replies in one log entry or transaction. All of them are held in memory before
-/// the first is sent.
+/// The maximum total size of the replies of a read-only transaction, or of the reads in a log entry without a meter.
 const MAX_READ_BYTES: usize = 512 << 20;
 
-/// The remaining byte budget for the read replies of one log entry or transaction.
+/// The resources that the commands of a transaction share.
 #[derive(Debug)]
-pub struct ReadBudget(usize);
+pub struct ReadBudget {
+    /// The bytes that are left for replies that are not metered.
+    replies: usize,
+    metered: Option<Budget>,
+}
 
 impl Default for ReadBudget {
     fn default() -> Self {
-        Self(MAX_READ_BYTES)
+        Self { replies: MAX_READ_BYTES, metered: None }
     }
 }
 
 impl ReadBudget {
     /// Charges a reply to the budget and returns it, or fails if it does not fit.
     pub fn take(&mut self, reply: Reply) -> Outcome<Reply> {
+        if let Some(budget) = &mut self.metered {
+            return budget.take(reply);
+        }
         self.fill(reply.size())?;
         Ok(reply)
     }
 
+    /// The budget of a read. A script without logged limits runs under each node's own, so it must not affect it.
+    fn of_read(&mut self, spec: &Spec) -> Option<&mut Budget> {
+        self.metered.as_mut().filter(|_| !scripting::is_reading_run(spec.name))
+    }
+
     /// Charges `bytes` to the budget, or fails.
     fn fill(&mut self, bytes: usize) -> Outcome<()> {
-        let left = self.0.checked_sub(bytes);
-        self.0 = left.ok_or(Stop::text("ERR transactions read more than 512 MB at once"))?;
+        let left = self.replies.checked_sub(bytes);
+        self.replies = left.ok_or(Stop::text("ERR transactions read more than 512 MB at once"))?;
         Ok(())
     }
 }
@@ -329,7 +356,10 @@ fn run_resolved(
         return Err(reworded::among_writes(spec.name, keyspace.cluster_version()));
     }
     let reply = run(keyspace, spec, args, seed, room)?;
-    if matches!(spec.handler, Handler::Read(_)) { room.take(reply) } else { Ok(reply) }
+    if matches!(spec.handler, Handler::Read(_)) && room.of_read(spec).is_none() {
+        room.fill(reply.size())?;
+    }
+    Ok(reply)
 }
 
 /// Runs a read or write command.
@@ -343,12 +373,16 @@ fn run_write(
     spec: &Spec,
     run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
     call: &Call<'_>,
+    budget: Option<&mut Budget>,
 ) -> Outcome<Reply> {
     if let Some(reply) = follow::intercept_write(keyspace, spec)? {
         return Ok(reply);
     }
     keyspace.gathered().begin_command();
-    let reply = keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?;
+    let reply = match budget.filter(|_| meter::applies_to_write(spec, call.args)) {
+        Some(budget) => budget.write(keyspace, spec, run, call)?,
+        None => keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?,
+    };
     if let Some(event) = spec.event {
         keyspace.notify_of_change(spec.group.class(), event, call.key());
     }
@@ -368,11 +402,14 @@ fn run(
     }
     match spec.handler {
         Handler::Read(run) => {
-            let reply = run(keyspace, &Call { args, seed });
+            let reply = match room.of_read(spec) {
+                Some(budget) => budget.read(keyspace, spec, run, &Call { args, seed }),
+                None => run(keyspace, &Call { args, seed }),
+            };
             keyspace.gathered().read();
             reply
         }
-        Handler::Write(run) => run_write(keyspace, spec, run, &Call { args, seed }),
+        Handler::Write(run) => run_write(keyspace, spec, run, &Call { args, seed }, room.metered.as_mut()),
         Handler::Nested(run) => run(keyspace, &Call { args, seed }, room),
         Handler::Front => {
             Err(Stop::text("ERR this command is answered by the server and not by the storage"))

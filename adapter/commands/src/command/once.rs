@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
 use super::reworded::{INVALID_SEQUENCE, INVALID_SESSION_TTL, OUTSIDE_LOG, TOO_MANY_SESSIONS};
+use super::wrappers;
 use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, resolve, run_in_entry, text};
 use crate::command::random::SeededRng;
 
@@ -54,7 +55,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         )
     },
     Spec::nested(ONCE, -4, Group::Sessions, run_once)
-        .keys(Keys::Found(keys_of_once))
+        .keys(Keys::Found(wrappers::keys))
         .with(
             Flags::NOSCRIPT.or(Flags::DENYOOM).or(Flags::MOVABLE_KEYS),
             "7.2.0",
@@ -196,12 +197,6 @@ fn number(text: &[u8]) -> Option<u64> {
 
 fn sequence(text: &[u8], version: u16) -> Outcome<u64> {
     number(text).filter(|sequence| *sequence > 0).ok_or(INVALID_SEQUENCE.at(version))
-}
-
-fn keys_of_once(args: &[&[u8]]) -> Vec<usize> {
-    let inner = args.get(INNER..).unwrap_or_default();
-    let keys = resolve(inner).map(|spec| spec.key_indices(inner)).unwrap_or_default();
-    keys.into_iter().map(|index| INNER + index).collect()
 }
 
 /// Whether a command had no effect, and failed with a code that the proxy also returns without consulting the session.
@@ -385,7 +380,7 @@ mod tests {
         for ttl in ["0", "x", "2592001"] {
             assert!(run(&mut MemoryKeyspace::new(1), &format!("RAFT.SESSION OPEN {ttl}")).is_err(), "{ttl}");
         }
-        let keys = |line: &str| keys_of_once(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let keys = |line: &str| wrappers::keys(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         assert_eq!(keys("RAFT.ONCE s 1 MSET x 1 y 2"), [4, 6]);
     }
 

@@ -6,7 +6,8 @@
 use std::collections::HashSet;
 
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::keyspace::{Flow, Point, gather};
+use adapter_api::keyspace::{Flow, Keyspace, Point, gather};
+use adapter_api::usage::Charge;
 use bytes::Bytes;
 
 /// The seeded random number generator of one command. Its output is part of the log format: changing the generator
@@ -109,6 +110,15 @@ impl Window {
             self.chosen = Some(Bytes::copy_from_slice(name));
         }
         if self.seen < WINDOW { Flow::Continue(()) } else { Flow::Break(()) }
+    }
+}
+
+/// Tells the meter how few of the visited elements a pick of `count` among `len` keeps.
+pub(super) fn declare_picks(keyspace: &dyn Keyspace, len: u64, count: u64) -> Outcome<()> {
+    if count.saturating_mul(WALK_RATIO) < len {
+        keyspace.charge(Charge::KeepOneIn(WINDOW.min(len)))
+    } else {
+        Ok(())
     }
 }
 

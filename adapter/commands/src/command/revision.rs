@@ -21,6 +21,7 @@ use adapter_api::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
 use bytes::Bytes;
 
 use super::reworded::{INVALID_REVISION, NOT_A_DATA_COMMAND};
+use super::wrappers;
 use super::{
     Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, missing_keys, resolve, run_in_entry, text,
 };
@@ -56,7 +57,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         )
         .syntax("key..."),
     Spec::nested(IF, -4, Group::Generic, run_if)
-        .keys(Keys::Found(keys_of_if))
+        .keys(Keys::Found(wrappers::keys))
         .with(
             Flags::DENYOOM.or(Flags::MOVABLE_KEYS),
             "7.2.0",
@@ -109,21 +110,13 @@ fn number_of_database(text: &[u8]) -> Option<u8> {
 }
 
 /// Returns the leading key-revision pairs of `RAFT.IF`, and the argument index of the wrapped command.
-fn split_if<'b>(args: &[&'b [u8]], database: u8) -> (Vec<Condition<'b>>, usize) {
+pub(super) fn split_if<'b>(args: &[&'b [u8]], database: u8) -> (Vec<Condition<'b>>, usize) {
     let condition = |pair: &[&'b [u8]]| Some((database, *pair.first()?, number(pair.get(1)?)?));
     let conditions: Vec<_> = args[1..].chunks(2).map_while(condition).collect();
     let at = 1 + 2 * conditions.len();
     // `THEN` disambiguates a command whose first argument is a number, which would otherwise parse as a pair.
     let is_told = args.get(at).is_some_and(|word| word.eq_ignore_ascii_case(THEN));
     (conditions, at + usize::from(is_told))
-}
-
-fn keys_of_if(args: &[&[u8]]) -> Vec<usize> {
-    let (conditions, at) = split_if(args, 0);
-    let compared = (1..).step_by(2).take(conditions.len());
-    let inner = args.get(at..).unwrap_or_default();
-    let keys = resolve(inner).map(|spec| spec.key_indices(inner)).unwrap_or_default();
-    compared.chain(keys.into_iter().map(|index| at + index)).collect()
 }
 
 /// Returns the command that a `RAFT.IF` wraps. Fails unless there is a condition and the command is a data command.
@@ -266,7 +259,7 @@ mod tests {
         assert_eq!(run(&mut keyspace, "RAFT.IF k 7 THEN INCRBY 7 3").unwrap(), Reply::Integer(3));
         assert_eq!(run(&mut keyspace, "RAFT.IF then 0 k 7 then APPEND 9 5").unwrap(), Reply::Integer(1));
         assert!(run(&mut keyspace, "RAFT.IF k 7 INCRBY 7 3").is_err(), "'3' is no command");
-        let keys = |line: &str| keys_of_if(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let keys = |line: &str| wrappers::keys(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         assert_eq!(keys("RAFT.IF k 7 l 8 SET x 1"), [1, 3, 6]);
         assert_eq!(keys("RAFT.IF k 7 THEN MSET x 1 y 2"), [1, 5, 7]);
     }

@@ -10,7 +10,7 @@ use adapter_api::keyspace::{Flow, Keyspace, Kind, Order, Point};
 pub(super) use adapter_api::version::WITH_NO_VALUES;
 
 use crate::command::arg::{self, is, meta_of};
-use crate::command::{Call, glob, recent, text};
+use crate::command::{Call, glob, meter, recent, text};
 
 /// The default `COUNT`.
 const DEFAULT_COUNT: usize = 10;
@@ -144,6 +144,31 @@ impl<'a> Pager<'a> {
     /// Offers the next element. If its name matches the pattern, `add` appends its replies to the page, or skips it
     /// (for the `TYPE` filter). Breaks if the page was already full.
     pub fn offer(&mut self, point: Point, name: &[u8], add: impl FnOnce(&mut Vec<Reply>)) -> Flow {
+        self.offer_if(point, |pattern| glob::matches(pattern, name), add)
+    }
+
+    /// Like [`Self::offer`], and charges the match to the running command.
+    pub(super) fn offer_metered(
+        &mut self,
+        keyspace: &dyn Keyspace,
+        point: Point,
+        name: &[u8],
+        add: impl FnOnce(&mut Vec<Reply>),
+    ) -> Flow {
+        let before = self.items.len();
+        let flow = self.offer_if(point, |pattern| glob::matches_metered(keyspace, pattern, name), add);
+        if self.items.len() == before {
+            meter::release(keyspace, name.len());
+        }
+        flow
+    }
+
+    fn offer_if(
+        &mut self,
+        point: Point,
+        matches: impl FnOnce(&[u8]) -> bool,
+        add: impl FnOnce(&mut Vec<Reply>),
+    ) -> Flow {
         if let Some(last) = self.last.filter(|last| *last != point && self.looked_at >= self.count) {
             // `last` has a successor, because `point` is greater.
             self.cursor = last.next().unwrap_or_default().0;
@@ -151,7 +176,7 @@ impl<'a> Pager<'a> {
         }
         self.last = Some(point);
         self.looked_at += 1;
-        if self.pattern.is_none_or(|pattern| glob::matches(pattern, name)) {
+        if self.pattern.is_none_or(matches) {
             add(&mut self.items);
         }
         Flow::Continue(())

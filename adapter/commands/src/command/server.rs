@@ -1,6 +1,7 @@
 //! Connection, server and cluster commands. The proxy implements them; they are declared here so that there is a single
 //! command table. `DBSIZE` and `raft.keyspace` read the storage and are implemented here.
 
+use super::wrappers;
 use crate::command::generic::keys_of_migrate;
 use crate::command::{Call, Flags, Group, Handler, InnerCall, Keys, Spec, arg, resolve};
 use adapter_api::Reply;
@@ -206,7 +207,7 @@ pub static COMMANDS: &[Spec] = &[
         "Returns the log index this node has applied, or waits for one, and the digest of its data there.",
     ).syntax("[AT index]"),
     level("raft.consistency", -1, QUICK, "7.2.0", "Sets or returns the connection's read consistency level.").syntax("[options(level [milliseconds])]"),
-    Spec::front(READ, -3, Group::Cluster, Flags::READONLY).keys(Keys::Found(keys_of_read)).with(
+    Spec::front(READ, -3, Group::Cluster, Flags::READONLY).keys(Keys::Found(wrappers::keys)).with(
         Flags::MOVABLE_KEYS,
         "7.2.0",
         "Depends on the command.",
@@ -556,11 +557,6 @@ pub(super) fn call_of_read<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(usize, Inner
     let spec = resolve(inner).ok()?;
     // Commands that the proxy serves, including `RAFT.READ` itself, cannot be nested.
     (!matches!(spec.handler, Handler::Front)).then_some((before, (spec, inner)))
-}
-
-fn keys_of_read(args: &[&[u8]]) -> Vec<usize> {
-    let Some((before, (spec, inner))) = call_of_read(args) else { return Vec::new() };
-    spec.key_indices(inner).into_iter().map(|index| index + before).collect()
 }
 
 fn dbsize(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {

@@ -57,7 +57,7 @@ impl Table {
     fn names(self, keyspace: &dyn Keyspace, pattern: Option<&[u8]>) -> Outcome<BTreeSet<Bytes>> {
         let mut names = BTreeSet::new();
         self.visit(keyspace, |name, _| {
-            if pattern.is_none_or(|pattern| glob::matches(pattern, name)) {
+            if pattern.is_none_or(|pattern| glob::matches_metered(keyspace, pattern, name)) {
                 names.insert(Bytes::copy_from_slice(name));
             }
         })?;
@@ -80,7 +80,7 @@ pub(super) fn receivers(keyspace: &dyn Keyspace, channel: &[u8], sharded: bool) 
         }
         let mut receivers = Table::Channels.count(keyspace, channel)?;
         Table::Patterns.visit(keyspace, |pattern, count| {
-            if glob::matches(pattern, channel) {
+            if glob::matches_metered(keyspace, pattern, channel) {
                 receivers += count;
             }
         })?;

@@ -131,6 +131,7 @@ impl EmbeddedAdapter {
         let mut txn = Txn::begin(&store, remote);
         txn.source.gathered = self.listeners.begin();
         let mut replies = Vec::with_capacity(run.batches.len());
+        let mut position = &run.position;
         for batch in &run.batches {
             txn.advance(batch.now_ms());
             txn.set_revision(batch.revision());
@@ -148,6 +149,10 @@ impl EmbeddedAdapter {
                 break;
             }
             replies.push(answered);
+            if let Some(end) = batch.end_position().filter(|_| txn.source.should_end()) {
+                position = end;
+                break;
+            }
         }
         let next_version = txn.source.state.next_version;
         if remote.is_some_and(RemoteValues::has_missing) {
@@ -155,12 +160,12 @@ impl EmbeddedAdapter {
             return Ok(None);
         }
         failpoint::reached("apply-begun");
-        let is_over = run.batches.iter().any(|batch| writer.staging.is_of(batch.upload()));
+        let is_over = run.batches[..replies.len()].iter().any(|batch| writer.staging.is_of(batch.upload()));
         let has_dropped = !txn.source.state.databases.dropped().is_empty();
         let (is_cleared, left) = (txn.source.is_cleared(), txn.source.offered.left().to_vec());
         let mut gathered = std::mem::take(&mut txn.source.gathered);
-        txn.commit(run.position.clone()).inspect_err(|_| writer.abandon(&store, next_version))?;
-        self.listeners.deliver_effects(&mut gathered, run.position.index);
+        txn.commit(position.clone()).inspect_err(|_| writer.abandon(&store, next_version))?;
+        self.listeners.deliver_effects(&mut gathered, position.index);
         self.listeners.deliver(&gathered);
         failpoint::reached("apply-committed");
         if has_dropped {

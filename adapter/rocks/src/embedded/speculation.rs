@@ -15,8 +15,10 @@ use adapter_api::effect_hash::Hashed;
 use adapter_api::effects::Effects;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Order};
+use adapter_api::usage::Usage;
 use adapter_commands::command::effects::recorded;
 use adapter_commands::command::long;
+use adapter_commands::command::meter::disk;
 use tokio::sync::oneshot;
 
 use crate::embedded::db::store::Store;
@@ -36,6 +38,7 @@ struct Job {
     /// The offset of its name in the upload's batch.
     place: usize,
     command: CommandBuffer,
+    limits: Usage,
     versions: Range<u64>,
     /// Set if its effects are recorded for replicas.
     effects_limit: Option<usize>,
@@ -47,16 +50,19 @@ pub(super) struct Speculator {
     is_cancelled: Arc<AtomicBool>,
 }
 
-/// Visits the long commands, with their databases.
-fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u8, &[&[u8]])) {
+/// Visits the long commands, with their databases and limits.
+fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u8, Usage, &[&[u8]])) {
     let mut args = Vec::new();
     // A malformed command is reported when it is applied.
     while let Ok(true) = commands.next_into(&mut args) {
         let Some(call) = long::candidate(&args).filter(|_| store.is_extended()) else { continue };
         let database = commands.database().unwrap_or(0);
-        let view = || View::short(store, store.now_ms(), ViewBudget::Unhurried).of(database);
-        if matches!(long::is_long(&view(), call), Ok(true)) {
-            visit(database, call);
+        let view = View::short(store, store.now_ms(), ViewBudget::Unhurried).of(database);
+        if matches!(long::is_long(&view, call), Ok(true))
+            && let Ok(total) = disk::total(&view)
+        {
+            drop(view);
+            visit(database, disk::limits_at(total, commands.limits()), call);
         }
     }
 }
@@ -64,7 +70,7 @@ fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u
 /// Whether any of the commands would be executed speculatively.
 pub(super) fn has_long(store: &Store, commands: &CommandBuffer) -> bool {
     let mut found = false;
-    visit_long(store, commands.commands(), |_, _| found = true);
+    visit_long(store, commands.commands(), |_, _, _| found = true);
     found
 }
 
@@ -77,11 +83,17 @@ impl Speculator {
         effects_limit: Option<usize>,
     ) -> Result<Option<(Self, Speculating)>, StorageError> {
         let mut jobs = Vec::new();
-        visit_long(&store, upload.commands(), |database, args| {
+        visit_long(&store, upload.commands(), |database, limits, args| {
             if jobs.len() < MAX_COMMANDS {
                 let mut command = CommandBuffer::default();
                 command.push_in(Some(database), args);
-                jobs.push(Job { place: upload.place_of(args[0]), command, versions: 0..0, effects_limit });
+                jobs.push(Job {
+                    place: upload.place_of(args[0]),
+                    command,
+                    limits,
+                    versions: 0..0,
+                    effects_limit,
+                });
             }
         });
         if jobs.is_empty() {
@@ -144,6 +156,7 @@ fn execute(
     txn.set_cluster_version(version);
     txn.select(commands.database().unwrap_or(0));
     txn.gathered().effects = job.effects_limit.map(|limit| Box::new(Effects::without_transactions(limit)));
-    let reply = recorded(&mut Hashed { inner: &mut txn }, |keyspace| long::run(keyspace, &args))?;
-    txn.into_speculated(reply)
+    let (reply, usage) =
+        recorded(&mut Hashed { inner: &mut txn }, |keyspace| long::run_within(job.limits, keyspace, &args))?;
+    txn.into_speculated(reply, usage)
 }

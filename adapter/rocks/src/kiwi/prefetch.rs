@@ -5,11 +5,14 @@
 
 use adapter_api::batch::Commands;
 use adapter_api::keyspace::Kind;
+use adapter_api::usage::Usage;
 use adapter_commands::command::long;
+use adapter_commands::command::meter::disk;
 
 use super::client::{SAFE_ARGS, SAFE_BYTES};
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::remote::ContentId;
 
 /// These need all values of their first key.
@@ -27,11 +30,19 @@ pub(super) fn large_sources(store: &Store, mut commands: Commands<'_>) -> Vec<Co
         let name = name_of(store.state().databases.id(commands.database().unwrap_or(0)), key);
         if let Ok(Some((content, len))) = store.content_of(&name)
             && len > if content.kind == Kind::String { SAFE_BYTES } else { SAFE_ARGS } as u64
+            && !(command.eq_ignore_ascii_case(b"copy") && exceeds_disk(store, &name, commands.limits()))
         {
             sources.push(content);
         }
     }
     sources
+}
+
+/// Whether a copy of the key is likely to be refused. Fetching its values would then only fill the disk.
+fn exceeds_disk(store: &Store, name: &[u8], logged: Usage) -> bool {
+    let view = View::short(store, store.now_ms(), ViewBudget::Unhurried);
+    let (Ok(Some(record)), Ok(total)) = (view.record(name), disk::total(&view)) else { return false };
+    record.weight(name) > disk::limits_at(total, logged).disk
 }
 
 #[cfg(test)]

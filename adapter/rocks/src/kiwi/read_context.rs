@@ -3,6 +3,8 @@
 //! An attempt collects its missing values, and the command runs again once they are fetched. A script may reveal only
 //! one value per attempt, which would take quadratic time. So after attempts that reveal little, the next may wait for
 //! values in place, four times as often each time. The total work of all attempts then stays linear.
+//!
+//! A command that streams can read more than fits in memory. It then waits for all further values, and keeps few.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -25,11 +27,20 @@ const MAX_BYTES: u64 = 32 << 20;
 /// Scan steps spent looking for further missing values.
 const MAX_STEPS: usize = 64 * 1024;
 
+/// The memory of fetched values that are kept across attempts.
+const MAX_KEPT_BYTES: u64 = 544 << 20;
+/// The memory of a fetched value beyond its bytes.
+const VALUE_OVERHEAD: u64 = 192;
+
 /// The source of remote values for a command or run, kept across its attempts.
 pub(super) struct ReadContext {
     cache: Arc<ValueCache>,
     cache_hits: Cell<usize>,
     fetched: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
+    /// The memory that `fetched` may still take.
+    room: Cell<u64>,
+    /// The values of the last wait, once there is no room.
+    recent: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
     needs: RefCell<Vec<RemoteValue>>,
     contents: RefCell<Vec<ContentId>>,
     needed_bytes: Cell<u64>,
@@ -54,6 +65,8 @@ impl ReadContext {
             cache,
             cache_hits: Cell::new(0),
             fetched: RefCell::default(),
+            room: Cell::new(MAX_KEPT_BYTES),
+            recent: RefCell::default(),
             needs: RefCell::default(),
             contents: RefCell::default(),
             needed_bytes: Cell::new(0),
@@ -118,9 +131,11 @@ impl ReadContext {
         self.add(found);
         let missing = needs.into_iter().find(|(id, pointer)| self.known(id, *pointer).is_none());
         let missing = missing.or(fetcher.fetch_all(contents).await?);
-        if is_poor && missing.is_none() && fetcher.can_block() {
+        let is_full = self.room.get() == 0;
+        if (is_poor || is_full) && missing.is_none() && fetcher.can_block() {
             self.poor_attempts += 1;
-            self.waits = Some((Cell::new(4_u32.saturating_pow(self.poor_attempts)), fetcher.clone()));
+            let waits = if is_full { u32::MAX } else { 4_u32.saturating_pow(self.poor_attempts) };
+            self.waits = Some((Cell::new(waits), fetcher.clone()));
         }
         Ok(missing)
     }
@@ -131,8 +146,16 @@ impl ReadContext {
         left.set(left.get().checked_sub(1)?);
         let needs = [(id.clone(), pointer)];
         let ahead = self.read_ahead.borrow_mut().around(&fetcher.store(), &needs).ok()?;
-        self.add(fetcher.fetch_blocking(self.wanted(&needs, ahead))?);
+        self.add_awaited(fetcher.fetch_blocking(self.wanted(&needs, ahead))?);
         self.known(id, pointer)
+    }
+
+    fn add_awaited(&self, found: Vec<Found>) {
+        if self.room.get() > 0 {
+            self.add(found);
+        } else {
+            self.recent.replace(entries(found).collect());
+        }
     }
 
     fn wanted(&self, needs: &[RemoteValue], mut ahead: Vec<RemoteValue>) -> Vec<RemoteValue> {
@@ -142,13 +165,22 @@ impl ReadContext {
     }
 
     fn known(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
-        self.fetched.borrow().get(id).filter(|(known, _)| *known == pointer).map(|(_, value)| value.clone())
+        [&self.fetched, &self.recent].into_iter().find_map(|values| {
+            values.borrow().get(id).filter(|(known, _)| *known == pointer).map(|(_, value)| value.clone())
+        })
     }
 
     fn add(&self, found: Vec<Found>) {
-        let found = found.into_iter().filter_map(|((id, pointer), value)| Some((id, (pointer, value?))));
-        self.fetched.borrow_mut().extend(found);
+        for (id, (pointer, value)) in entries(found) {
+            if self.fetched.borrow_mut().insert(id, (pointer, value)).is_none() {
+                self.room.update(|room| room.saturating_sub(VALUE_OVERHEAD + pointer.len));
+            }
+        }
     }
+}
+
+fn entries(found: Vec<Found>) -> impl Iterator<Item = (ValueId, (ValuePointer, Bytes))> {
+    found.into_iter().filter_map(|((id, pointer), value)| Some((id, (pointer, value?))))
 }
 
 impl RemoteValues for ReadContext {
@@ -159,7 +191,10 @@ impl RemoteValues for ReadContext {
             return Ok(value);
         }
         self.needed_bytes.set(self.needed_bytes.get() + pointer.len);
-        self.needs.borrow_mut().push((id, pointer));
+        // Unlike a scan, look-ups go on after a miss, however much they have collected.
+        if self.needs.borrow().is_empty() || self.needed_bytes.get() <= MAX_KEPT_BYTES {
+            self.needs.borrow_mut().push((id, pointer));
+        }
         Err(Stop::Pending)
     }
 
@@ -185,6 +220,20 @@ mod tests {
     use super::*;
     use crate::embedded::offload::remote::Part;
     use crate::embedded::tests::around;
+
+    #[test]
+    fn without_room_only_the_values_of_the_last_wait_are_added() {
+        let id = |key: &'static str| ValueId { key: key.into(), part: Part::String };
+        for len in around(MAX_KEPT_BYTES - VALUE_OVERHEAD) {
+            let (context, pointer) =
+                (ReadContext::new(Arc::new(ValueCache::new(0))), ValuePointer { len, hash: 0 });
+            for key in ["a", "b", "c"] {
+                context.add_awaited(vec![((id(key), pointer), Some(Bytes::new()))]);
+            }
+            let known = ["a", "b", "c"].map(|key| context.known(&id(key), pointer).is_some());
+            assert_eq!(known, [true, len + VALUE_OVERHEAD < MAX_KEPT_BYTES, true]);
+        }
+    }
 
     #[test]
     fn an_attempt_stops_collecting_misses_at_each_limit() {

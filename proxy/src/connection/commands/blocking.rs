@@ -58,7 +58,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.caller.not_allowed(&found, args);
             return self.refuse_call(args, Stop::Error(text.clone())).await;
         }
-        self.counts.add_failures(&self.caller, std::slice::from_ref(&reply));
+        self.counts.add_failures(&self.caller, 0, std::slice::from_ref(&reply));
         self.counts.end_group(&self.caller, began.elapsed());
         self.caller.note_if_slow(worked, || args.to_vec(), 0);
         self.put(&reply).await

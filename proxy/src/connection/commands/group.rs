@@ -19,6 +19,7 @@ use super::inline_reads::{self, InlineKind};
 use super::time_slice::TimeSlice;
 use crate::connection::closed::Closed;
 use crate::connection::script_cache;
+use crate::connection::write::MAX_DEFERRABLE_BYTES;
 use crate::connection::{Connection, store};
 use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
@@ -138,11 +139,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 return self.put(&Reply::from(stop)).await;
             }
         };
-        if !group.reads.is_empty() {
-            let bytes = args.iter().map(|arg| arg.len()).sum();
-            if !self.inline_pending_reads(group, bytes).await {
-                self.run_group(group).await?;
-            }
+        let bytes: usize = args.iter().map(|arg| arg.len()).sum();
+        let runs_alone = bytes + args.len() * size_of::<u32>() > MAX_DEFERRABLE_BYTES / 2;
+        if runs_alone || !group.reads.is_empty() && !self.inline_pending_reads(group, bytes).await {
+            self.run_group(group).await?;
         }
         self.counts.add(found);
         if group.entry.is_empty() {

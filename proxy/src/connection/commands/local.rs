@@ -41,7 +41,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let answer = local_commands::run(&mut caller.context(), found, args).await;
         let answer = answer.unwrap_or_else(|stop| Some(Reply::from(stop)));
         let took = began.elapsed();
-        counts.add_failures(caller, answer.as_slice());
+        counts.add_failures(caller, 0, answer.as_slice());
         counts.end_group(caller, took);
         caller.note_if_slow(took, || args.to_vec(), 0);
         answer

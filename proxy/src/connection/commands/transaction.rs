@@ -156,7 +156,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         let took = began.elapsed();
         if let Ok(Some(replies)) = &answered {
-            self.counts.add_failures(&self.caller, replies);
+            self.counts.add_failures(&self.caller, 0, replies);
             self.show_transaction(&transaction, args);
         }
         self.counts.end_group(&self.caller, took);
@@ -275,10 +275,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let data = transaction.take_signed(&self.caller.session.user).map_err(unreadable)?;
         if watched.is_empty() && once.is_empty() {
-            return self.store.propose(&mut self.caller, data, None).await.map(Some);
+            return self.store.propose_transaction(&mut self.caller, data).await.map(Some);
         }
         let whole = revision::exec(once, watched, &data).map_err(Reply::from)?;
-        match self.store.propose(&mut self.caller, whole, None).await?.pop() {
+        match self.store.propose_transaction(&mut self.caller, whole).await?.pop() {
             Some(Reply::Array(replies)) if replies.len() == data.count() as usize => Ok(Some(replies)),
             Some(Reply::Array(_)) => Err(ANOTHER),
             Some(reply @ Reply::Error(_)) => Err(reply),

@@ -99,6 +99,10 @@ impl DataService for NodeLifecycle {
         self.member.get().map_or(Room::Enough, |member| member.room())
     }
 
+    fn disk_headroom(&self) -> u64 {
+        self.member.get().map_or(u64::MAX, |member| member.disk_headroom())
+    }
+
     /// Until the member runs, the version is unknown, so only features of the first version may be used.
     fn cluster_version(&self) -> u16 {
         self.member.get().map_or(version::FIRST, |member| DataService::cluster_version(&**member))

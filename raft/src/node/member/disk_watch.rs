@@ -36,6 +36,7 @@ impl DiskWatch {
         for tick in 0_u64.. {
             let may_reclaim = space.measure(&self.replica.config, &*self.replica.adapter).await;
             self.alarms.set(Kind::DiskFull, space.alarm());
+            space.quorum_headroom.set(self.quorum_headroom(space.headroom.get()));
             if tick.is_multiple_of(CHECK_PEERS_EVERY) {
                 is_peer_full =
                     self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
@@ -48,6 +49,15 @@ impl DiskWatch {
             }
             beat(INTERVAL).await;
         }
+    }
+
+    fn quorum_headroom(&self, own: u64) -> u64 {
+        let leader = match self.replica.leadership.route() {
+            Route::Here => Some(self.replica.id),
+            Route::To(leader) => Some(leader),
+            Route::Nowhere => None,
+        };
+        self.health.share_headroom(own, leader, &self.replica.leadership.voters())
     }
 
     /// Restricts writes if a majority would need a node whose disk is full.

@@ -51,6 +51,10 @@ impl DataService for Member {
         self.replica.log.space().for_clients()
     }
 
+    fn disk_headroom(&self) -> u64 {
+        self.replica.log.space().quorum_headroom.get()
+    }
+
     fn seen_upto(&self) -> u64 {
         self.reads.seen_upto()
     }

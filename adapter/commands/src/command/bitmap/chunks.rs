@@ -4,6 +4,7 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Flow, Keyspace};
 use bytes::Bytes;
 
+use crate::command::meter;
 use crate::command::string::range::SCAN_CHUNK_BYTES;
 
 /// Calls `visit` with the offset and bytes of each chunk of `start..end`.
@@ -20,6 +21,7 @@ pub(super) fn visit(
         if piece.is_empty() || visit(at, &piece).is_break() {
             break;
         }
+        meter::release(keyspace, piece.len());
         at += piece.len() as u64;
     }
     Ok(())

@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Flow, KeyspaceMut, Kind, gather};
+use adapter_api::usage::Charge;
 
 use super::chunks;
 use crate::command::arg::{is, meta_of};
@@ -98,6 +99,7 @@ pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     }
     let mut sources: Vec<_> = sources.iter().zip(lens).enumerate().collect();
     sources.rotate_left(operation.singles_out_first().into());
+    keyspace.charge(Charge::Hold(longest * (1 + u64::from(operation == Operation::One))))?;
     let mut result = vec![0; longest as usize];
     let mut seen = if operation == Operation::One { result.clone() } else { Vec::new() };
     for (index, (key, len)) in sources {
@@ -113,6 +115,7 @@ pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
             Flow::Continue(())
         })?;
         if matches!(step, Operation::And | Operation::AndOr | Operation::Diff) {
+            keyspace.charge(Charge::Work(longest - len))?;
             result[len as usize..].fill(0);
         }
     }

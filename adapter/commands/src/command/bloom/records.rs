@@ -12,9 +12,12 @@ use std::ops::Range;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, STREAM_ENTRY};
+use adapter_api::usage::Charge;
 use adapter_api::{Stop, StorageError};
+use bytes::Bytes;
 
 use super::chain::Chain;
+use crate::command::meter;
 use crate::command::text::WRONG_TYPE;
 
 /// Each bit of a new item rewrites one page, so pages are small.
@@ -54,7 +57,7 @@ pub(in crate::command) struct Filter<'k> {
     pub(in crate::command) chain: Chain,
     /// The number of stored records; 0 for a new key.
     records: u64,
-    changed: BTreeMap<u64, Page>,
+    changed: BTreeMap<u64, Box<Page>>,
 }
 
 impl<'k> Filter<'k> {
@@ -80,6 +83,7 @@ impl<'k> Filter<'k> {
     pub(super) fn contains(&self, keyspace: &dyn Keyspace, hash: [u64; 2]) -> Outcome<bool> {
         'links: for link in self.chain.placed() {
             for bit in self.chain.probes(link, hash) {
+                keyspace.charge(Charge::Work(PAGE))?;
                 if self.byte(keyspace, bit / 8)? & 1 << (bit % 8) == 0 {
                     continue 'links;
                 }
@@ -93,6 +97,7 @@ impl<'k> Filter<'k> {
     pub(super) fn set(&mut self, keyspace: &dyn Keyspace, hash: [u64; 2]) -> Outcome<()> {
         let last = self.chain.placed().next().ok_or_else(corrupt)?;
         for bit in self.chain.probes(last, hash) {
+            keyspace.charge(Charge::Work(PAGE))?;
             self.page(keyspace, bit / 8 / PAGE)?[(bit / 8 % PAGE) as usize] |= 1 << (bit % 8);
         }
         Ok(())
@@ -118,6 +123,8 @@ impl<'k> Filter<'k> {
     pub(in crate::command) fn read(&self, keyspace: &dyn Keyspace, range: Range<u64>) -> Outcome<Vec<u8>> {
         let (first, end) = (range.start / PAGE, range.end.div_ceil(PAGE));
         keyspace.count_work((end - first) * PAGE);
+        keyspace.charge(Charge::Hold((end - first) * PAGE))?;
+        meter::stream(keyspace)?;
         let mut bytes = vec![0; ((end - first) * PAGE) as usize];
         keyspace.stream_visit(
             self.key,
@@ -148,12 +155,15 @@ impl<'k> Filter<'k> {
         pages.retain(|_, page| page.is_stored || page.bytes != [0; PAGE as usize]);
         self.records = self.records.max(1) + pages.values().filter(|page| !page.is_stored).count() as u64;
         keyspace.records_save(self.key, self.chain.kind(), self.records)?;
-        for (number, Page { bytes, is_stored }) in &pages {
+        // Each page is freed as the storage takes it over.
+        for (number, page) in pages {
+            let Page { bytes, is_stored } = *page;
+            keyspace.charge(Charge::Release(PAGE))?;
             let bytes = &bytes[..=bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0)];
-            if *is_stored {
-                keyspace.stream_put(self.key, &page_name(*number), bytes)?;
+            if is_stored {
+                keyspace.stream_put(self.key, &page_name(number), bytes)?;
             } else {
-                keyspace.stream_insert(self.key, &page_name(*number), bytes)?;
+                keyspace.stream_insert(self.key, &page_name(number), bytes)?;
             }
         }
         Ok(())
@@ -164,10 +174,9 @@ impl<'k> Filter<'k> {
         Ok(match self.changed.get(&number) {
             Some(page) => page.bytes[at],
             None if self.is_new() => 0,
-            None => keyspace
-                .stream_get(self.key, &page_name(number))?
-                .and_then(|page| page.get(at).copied())
-                .unwrap_or(0),
+            None => {
+                stored_page(keyspace, self.key, number)?.and_then(|page| page.get(at).copied()).unwrap_or(0)
+            }
         })
     }
 
@@ -175,18 +184,20 @@ impl<'k> Filter<'k> {
         let page = match self.changed.entry(number) {
             Entry::Occupied(page) => page.into_mut(),
             Entry::Vacant(place) => {
-                let stored = if self.records == 0 {
-                    None
-                } else {
-                    keyspace.stream_get(self.key, &page_name(number))?
-                };
+                keyspace.charge(Charge::Hold(PAGE))?;
+                let stored = if self.records == 0 { None } else { stored_page(keyspace, self.key, number)? };
                 let mut page = Page { bytes: [0; PAGE as usize], is_stored: stored.is_some() };
                 copy_prefix(&mut page.bytes, &stored.unwrap_or_default());
-                place.insert(page)
+                place.insert(Box::new(page))
             }
         };
         Ok(&mut page.bytes)
     }
+}
+
+/// Reads a page that the caller does not keep.
+fn stored_page(keyspace: &dyn Keyspace, key: &[u8], number: u64) -> Outcome<Option<Bytes>> {
+    Ok(keyspace.stream_get(key, &page_name(number))?.inspect(|page| meter::release(keyspace, page.len())))
 }
 
 fn copy_prefix(to: &mut [u8], from: &[u8]) {

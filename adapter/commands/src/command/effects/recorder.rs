@@ -15,6 +15,7 @@ use adapter_api::keyspace::{
     MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor, SHARED_STATE, ScoreStart,
     ScoreVisitor,
 };
+use adapter_api::usage::Measured;
 use bytes::Bytes;
 
 use super::streams::OpenKey;
@@ -148,6 +149,7 @@ impl Keyspace for Recorder<'_> {
 impl KeyspaceMut for Recorder<'_> {
     forward! {
         fn keeps_revisions() -> bool;
+        fn speculated_usage(args: &[&[u8]]) -> Option<Measured>;
     }
 
     forward! { mut
@@ -160,6 +162,7 @@ impl KeyspaceMut for Recorder<'_> {
         fn publish(channel: &[u8], message: &[u8], sharded: bool) -> ();
         fn note_following(following: Following) -> ();
         fn keep() -> ();
+        fn spill() -> Outcome<()>;
     }
 
     fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {

@@ -9,6 +9,7 @@ use adapter_api::events::Class;
 use adapter_api::keyspace::{
     Direction, End, FieldMeta, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, Point, gather,
 };
+use adapter_api::usage::Charge;
 use bytes::Bytes;
 
 use super::databases::{SAME_OBJECT, database, meta_in};
@@ -35,6 +36,8 @@ pub(super) fn copy(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if exists && !replace {
         return Ok(Reply::Integer(0));
     }
+    keyspace.charge(Charge::Work(to.len() as u64 * if meta.kind == Kind::String { 1 } else { meta.len }))?;
+    keyspace.charge(Charge::Copy(from))?;
     let hash = keyspace.gathered().hash;
     let copied = Copying { source, from, target, to }.run(keyspace, &meta, exists);
     if copied.is_ok() {

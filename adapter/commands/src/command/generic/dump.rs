@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, ScoreStart};
+use adapter_api::usage::Charge;
 
 use super::rdb::value::Item;
 use super::rdb::writer::{put_length, put_score, put_string, put_time};
@@ -11,7 +12,7 @@ use super::rdb::{self, Dialect, types, value};
 use crate::command::arg::{self, int_at_least, is};
 use crate::command::stream::entries;
 use crate::command::wall_clock::{to_log_time, to_unix_time};
-use crate::command::{Call, hash, json, text};
+use crate::command::{Call, hash, json, meter, text};
 
 const BUSY_KEY: Stop = Stop::text("BUSYKEY Target key name already exists.");
 const BAD_TTL: &str = "ERR Invalid TTL value, must be >= 0";
@@ -38,6 +39,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
             start(&mut body, types::LIST, meta);
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| {
                 put_string(&mut body, element);
+                meter::pack(keyspace);
                 Flow::Continue(())
             })?;
         }
@@ -45,6 +47,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
             start(&mut body, types::SET, meta);
             keyspace.set_visit_all(key, &mut |member| {
                 put_string(&mut body, member);
+                meter::pack(keyspace);
                 Flow::Continue(())
             })?;
         }
@@ -57,6 +60,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
                 Direction::Backward,
                 &mut |member, score| {
                     put_string(&mut body, member);
+                    meter::pack(keyspace);
                     put_score(&mut body, score);
                     Flow::Continue(())
                 },
@@ -78,10 +82,13 @@ fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     keyspace.hash_visit_all(key, &mut |field, value, meta| {
         deadlines.extend(meta.deadline);
         put_string(&mut body, field);
+        meter::pack(keyspace);
         put_string(&mut body, value);
+        meter::pack(keyspace);
         Flow::Continue(())
     })?;
     let Some(first) = deadlines.into_iter().min() else { return Ok(body) };
+    keyspace.charge(Charge::Release(body.len() as u64))?;
     body.clear();
     body.push(types::HASH_TIMED);
     put_time(&mut body, to_unix_time(keyspace)?(first));
@@ -90,7 +97,9 @@ fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
         // 0 means no expiry; otherwise 1 plus the offset from the earliest expiry time.
         put_length(&mut body, meta.deadline.map_or(0, |deadline| deadline.saturating_sub(first) + 1));
         put_string(&mut body, field);
+        meter::pack(keyspace);
         put_string(&mut body, value);
+        meter::pack(keyspace);
         Flow::Continue(())
     })?;
     Ok(body)

@@ -11,7 +11,7 @@ use super::grid::{Cell, Coordinates};
 use super::query::{self, Order, Query, Syntax, With};
 use super::read;
 use super::shape::Area;
-use crate::command::{Call, zset};
+use crate::command::{Call, meter, zset};
 
 /// The work charged for one distance computation, in equivalent bytes processed.
 const DISTANCE_WORK: u64 = 512;
@@ -135,7 +135,11 @@ fn visit(
         keyspace.count_work(DISTANCE_WORK + area.edges() * EDGE_WORK);
         let place = Coordinates::of_score(score);
         if let Some(distance) = area.distance(place) {
+            // A reply may add a distance, a hash and two coordinates.
+            meter::hold(keyspace, 2 * meter::VALUE_OVERHEAD as usize);
             found.push(Found { member: Bytes::copy_from_slice(member), score, place, distance });
+        } else {
+            meter::release(keyspace, member.len());
         }
         if found.len() < limit { Flow::Continue(()) } else { Flow::Break(()) }
     })

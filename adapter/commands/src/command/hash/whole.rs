@@ -7,7 +7,7 @@ use adapter_api::keyspace::{Flow, Keyspace, Kind, gather};
 use crate::command::arg::{int, is, meta_of};
 use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// `HLEN key`
 pub(super) fn hlen(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
@@ -24,7 +24,11 @@ pub(super) fn hgetall(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply
 
 /// `HKEYS key`
 pub(super) fn hkeys(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    all(keyspace, call, |field, _| Reply::bulk(field)).map(Reply::Array)
+    let name = |field: &[u8], value: &[u8]| {
+        meter::release(keyspace, value.len());
+        Reply::bulk(field)
+    };
+    all(keyspace, call, name).map(Reply::Array)
 }
 
 /// `HVALS key`
@@ -33,7 +37,7 @@ pub(super) fn hvals(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 }
 
 /// Maps every field and value through `make`. A missing key yields an empty vector.
-fn all<T>(keyspace: &dyn Keyspace, call: &Call<'_>, make: fn(&[u8], &[u8]) -> T) -> Outcome<Vec<T>> {
+fn all<T>(keyspace: &dyn Keyspace, call: &Call<'_>, make: impl Fn(&[u8], &[u8]) -> T) -> Outcome<Vec<T>> {
     let mut found = Vec::new();
     if meta_of(keyspace, call.key(), Kind::Hash)?.is_some() {
         keyspace.hash_visit_all(call.key(), &mut |field, value, _| {
@@ -50,7 +54,7 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
     let mut offer = |point, field: &[u8], value: &[u8]| {
-        pager.offer(point, field, |items| {
+        pager.offer_metered(keyspace, point, field, |items| {
             items.push(Reply::bulk(field));
             if !args.names_only {
                 items.push(Reply::bulk(value));
@@ -83,6 +87,7 @@ pub(super) fn hrandfield(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     }
     let len = keyspace.hash_len(key)?;
     let wanted = count.unsigned_abs();
+    random::declare_picks(keyspace, len, wanted)?;
     let fields = if count < 0 {
         random::pick_with_repeats(chance, len, wanted, visit)?
     } else {

@@ -6,7 +6,7 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Point};
 
 use crate::command::vector;
-use crate::command::{Call, arg, json, text};
+use crate::command::{Call, arg, json, meter, text};
 
 /// The overhead of a key in bytes: type, length, expiry time and revision.
 const KEY: u64 = 40;
@@ -44,6 +44,7 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     }
     let key = call.arg(2);
     let Some(meta) = keyspace.meta(key)? else { return Ok(Reply::Null) };
+    meter::stream(keyspace)?;
     let mut sample = Sample { most, count: 0, bytes: 0 };
     match meta.kind {
         Kind::String => return Ok(Reply::count(KEY + key.len() as u64 + meta.len)),

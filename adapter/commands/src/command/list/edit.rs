@@ -6,7 +6,7 @@ use adapter_api::keyspace::{Direction, Flow, KeyspaceMut, Kind};
 
 use super::element_index;
 use crate::command::arg::{index_range, is, meta_of};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// `LSET key index element`
 pub(super) fn lset(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
@@ -40,8 +40,10 @@ pub(super) fn lrem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         if count < 0 { (meta.len - 1, Direction::Backward) } else { (0, Direction::Forward) };
     let most = if count == 0 { u64::MAX } else { count.unsigned_abs() };
     let mut indices = Vec::new();
+    meter::stream(keyspace)?;
     keyspace.list_visit(call.key(), from, direction, &mut |index, element| {
         if element == wanted {
+            meter::hold(keyspace, 0);
             indices.push(index);
         }
         if indices.len() as u64 == most { Flow::Break(()) } else { Flow::Continue(()) }
@@ -66,6 +68,7 @@ pub(super) fn linsert(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         return Ok(Reply::Integer(0));
     };
     let (pivot, mut found) = (call.arg(3), None);
+    meter::stream(keyspace)?;
     keyspace.list_visit(call.key(), 0, Direction::Forward, &mut |index, element| {
         if element == pivot {
             found = Some(index);

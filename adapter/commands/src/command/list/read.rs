@@ -6,7 +6,7 @@ use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
 
 use super::{collect, element_index};
 use crate::command::arg::{self, index_range, is, meta_of};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// `LLEN key`
 pub(super) fn llen(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
@@ -102,12 +102,16 @@ impl Search {
         };
         let mut left = if self.max_len == 0 { len } else { self.max_len };
         let (mut skip, mut found) = (self.skip, Vec::new());
+        meter::stream(keyspace)?;
         keyspace.list_visit(key, from, self.direction, &mut |index, element| {
             left -= 1;
             if element == wanted {
                 match skip.checked_sub(1) {
                     Some(fewer) => skip = fewer,
-                    None => found.push(index),
+                    None => {
+                        meter::hold(keyspace, 0);
+                        found.push(index);
+                    }
                 }
             }
             if left == 0 || found.len() as u64 == most { Flow::Break(()) } else { Flow::Continue(()) }

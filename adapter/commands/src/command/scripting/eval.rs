@@ -4,7 +4,8 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::version::{
-    WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_RETRYABLE_REJECTIONS, WITH_UNCOUNTED_ATTEMPTS,
+    WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_METER, WITH_RETRYABLE_REJECTIONS,
+    WITH_UNCOUNTED_ATTEMPTS,
 };
 use bytes::Bytes;
 use script::{Failed, Library, Script, StateKind};
@@ -15,6 +16,7 @@ use super::context::{self, ScriptContext};
 use super::host::{Commands, Data};
 use super::worker::{Worker, with_worker};
 use super::{WITH_SHARED_STATE, digest, evaluated, functions, scripts};
+use crate::command::meter::Budget;
 use crate::command::{Call, ReadBudget, resolve, text};
 
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
@@ -61,15 +63,23 @@ pub(super) fn fcall(
 }
 
 pub(super) fn eval_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Source, call, context::of_reads(), &mut ReadBudget::default())
+    run(Data::Read(keyspace), Named::Source, call, context::of_reads(), &mut local_budget(keyspace))
 }
 
 pub(super) fn evalsha_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Hash, call, context::of_reads(), &mut ReadBudget::default())
+    run(Data::Read(keyspace), Named::Hash, call, context::of_reads(), &mut local_budget(keyspace))
 }
 
 pub(super) fn fcall_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Function, call, context::of_reads(), &mut ReadBudget::default())
+    run(Data::Read(keyspace), Named::Function, call, context::of_reads(), &mut local_budget(keyspace))
+}
+
+/// The budget of a script that runs under this node's limits.
+fn local_budget(keyspace: &dyn Keyspace) -> ReadBudget {
+    ReadBudget {
+        metered: (keyspace.cluster_version() >= WITH_METER).then(Budget::local),
+        ..ReadBudget::default()
+    }
 }
 
 /// `raft.script terms (EVAL | EVALSHA | FCALL | EVAL_RO | EVALSHA_RO | FCALL_RO) …`. The read-only variants are wrapped
@@ -118,6 +128,7 @@ fn run(
     terms: ScriptContext,
     room: &mut ReadBudget,
 ) -> Outcome<Reply> {
+    room.metered.as_ref().map_or(Ok(()), Budget::check_work)?;
     let split = keys_and_args(call, named);
     // As in Redis, a missing function is reported before a bad key count.
     let split = if named == Named::Function { split } else { Ok(split?) };
@@ -138,7 +149,7 @@ fn run(
     });
     // A `SELECT` in the script must not affect later commands.
     data.view().select(database);
-    room.take(result?)
+    if room.metered.is_some() { result } else { room.take(result?) }
 }
 
 /// What a script sees as `KEYS` and `ARGV`.
@@ -227,15 +238,16 @@ impl Executable {
         }
         let is_read_only = says_no_writes == Some(true);
         let database = data.view().selected();
-        let room_before = room.0;
+        let room_before = room.replies;
         let mut attempt = |size| {
             // How far the first attempt gets depends on what this node's interpreter has run before.
             if terms.version >= WITH_UNCOUNTED_ATTEMPTS {
-                room.0 = room_before;
+                room.replies = room_before;
             }
             data.view().select(database);
             mark(data);
-            let mut commands = Commands::new(data, room, terms.clone(), is_read_only, seed);
+            let meter = room.metered.as_ref().map(|budget| budget.meter(args));
+            let mut commands = Commands::new(data, room, meter.as_ref(), terms.clone(), is_read_only, seed);
             let result = match self {
                 Self::Script(script) => worker.interpreter.eval(script, keys, args, size, &mut commands),
                 Self::Function(library, name) => {
@@ -243,16 +255,30 @@ impl Executable {
                 }
             };
             let Commands { is_pending, failure, written, clock, told, .. } = commands;
-            let result = match (result, failure) {
-                (_, Some(failure)) => Err(Stop::Storage(failure)),
-                (Err(Failed::NeedsRoom), _) => Ok(None),
+            let is_over_own_limit = matches!(result, Err(Failed::OverLimit(_)));
+            let exceeded = meter.as_ref().and_then(|meter| match &result {
+                Ok(reply) | Err(Failed::Reply(reply)) => meter.keep(reply.size() as u64).err(),
+                Err(_) => meter.check().err(),
+            });
+            let result = match (result, failure, exceeded) {
+                (_, Some(failure), _) => Err(Stop::Storage(failure)),
+                (Err(Failed::NeedsRoom), ..) => Ok(None),
                 _ if is_pending => Err(Stop::Pending),
-                (Ok(reply) | Err(Failed::Reply(reply)), _) => {
+                (Ok(_) | Err(Failed::Reply(_) | Failed::Aborted), _, Some(exceeded)) => Err(exceeded),
+                (Ok(reply) | Err(Failed::Reply(reply)), ..) => {
                     record(data, written, clock).map(|()| Some(reply))
                 }
-                (Err(failed), _) => Err(worker.stop(failed)),
+                (Err(failed), ..) => Err(worker.stop(failed)),
             };
-            settle(data, matches!(result, Ok(Some(_))));
+            settle(data, &result)?;
+            match (room.metered.as_mut().zip(meter), &result) {
+                (None, _) | (_, Ok(None)) => {}
+                (Some((budget, _)), _) if is_over_own_limit => budget.add_work(steps(terms.instructions)),
+                (Some((budget, meter)), result) => {
+                    budget.settle(meter, result.is_ok());
+                    budget.add_work(steps(worker.interpreter.instructions_used()));
+                }
+            }
             if let (Ok(Some(reply)), Some(mut told)) = (&result, told) {
                 told.end(reply.is_error());
                 report(data, told);
@@ -298,10 +324,20 @@ fn report(data: &mut Data<'_>, told: Calls) {
     }
 }
 
-fn settle(data: &mut Data<'_>, keep: bool) {
-    if let Data::Write(keyspace) = data {
-        if keep { keyspace.keep() } else { keyspace.undo() }
+/// Keeps the changes of a run that has a reply, and rolls back any other.
+fn settle(data: &mut Data<'_>, result: &Outcome<Option<Reply>>) -> Outcome<()> {
+    let Data::Write(keyspace) = data else { return Ok(()) };
+    if matches!(result, Ok(Some(_))) {
+        keyspace.keep();
+        return keyspace.spill();
     }
+    keyspace.undo();
+    Ok(())
+}
+
+/// Converts whole millions of Lua instructions to steps of work.
+const fn steps(instructions: u64) -> u64 {
+    instructions / 1_000_000 * 30_000
 }
 
 /// Whether a command runs a script that only reads.

@@ -7,6 +7,7 @@ use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::reserved::RESERVED;
+use adapter_api::usage;
 use adapter_api::version::{WITH_ALL_BLOCKING, WITH_ORDERED_ZSCAN, WITH_SCRIPT_SORT, WITH_WAIT};
 use script::{Aborted, Host, LogLevel};
 
@@ -17,6 +18,7 @@ use super::context::ScriptContext;
 use super::digest::Written;
 use super::metered::Metered;
 use crate::command::generic::{sort_for_script, sort_ro_for_script};
+use crate::command::meter::{Limited, Meter};
 use crate::command::pubsub::publish_uncounted;
 use crate::command::random::SeededRng;
 use crate::command::zset::zscan_in_hash_order;
@@ -72,6 +74,8 @@ impl Data<'_> {
 pub(super) struct Commands<'r, 'k> {
     data: &'r mut Data<'k>,
     room: &'r mut ReadBudget,
+    /// Counts all calls, from cluster version 7 on.
+    meter: Option<&'r Meter>,
     terms: ScriptContext,
     /// The script declares `no-writes`, which applies even if `data` is writable.
     is_read_only: bool,
@@ -94,6 +98,7 @@ impl<'r, 'k> Commands<'r, 'k> {
     pub(super) fn new(
         data: &'r mut Data<'k>,
         room: &'r mut ReadBudget,
+        meter: Option<&'r Meter>,
         terms: ScriptContext,
         is_read_only: bool,
         seed: u64,
@@ -102,6 +107,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         Self {
             data,
             room,
+            meter,
             terms,
             is_read_only,
             seed,
@@ -204,17 +210,27 @@ impl<'r, 'k> Commands<'r, 'k> {
                     ("sort_ro", WITH_SCRIPT_SORT..) => sort_ro_for_script,
                     _ => run,
                 };
-                let keyspace = Metered::new(self.data.view(), self.terms.version);
-                let reply = run(&keyspace, &Call { args, seed });
-                self.work = keyspace.work();
+                let reply = self.read(|keyspace| run(keyspace, &Call { args, seed }));
                 if let Some(gathered) = self.data.gathered() {
                     gathered.script_read(|| {
                         spec.key_indices(args).into_iter().map(|index| args[index]).collect()
                     });
                 }
-                self.room.take(reply?)
+                reply
             }
             Handler::Write(_) | Handler::Nested(_) => self.write(spec, args, seed),
+        }
+    }
+
+    fn read(&mut self, run: impl FnOnce(&dyn Keyspace) -> Outcome<Reply>) -> Outcome<Reply> {
+        let limited = self.meter.map(|meter| Limited::new(self.data.view(), meter));
+        let view = limited.as_ref().map_or(self.data.view(), |limited| limited);
+        let keyspace = Metered::new(view, self.terms.version);
+        let reply = run(&keyspace);
+        self.work = keyspace.work();
+        match self.meter {
+            Some(meter) => meter.end_call(reply, false),
+            None => self.room.take(reply?),
         }
     }
 
@@ -228,18 +244,29 @@ impl<'r, 'k> Commands<'r, 'k> {
                     ("publish" | "spublish", ..WITH_SHARED_STATE) => publish_uncounted,
                     _ => run,
                 };
-                if spec.group == Group::PubSub {
+                if spec.group == Group::PubSub && self.meter.is_none() {
                     // Like replies, messages stay in memory until the whole run is applied.
                     self.room.fill(args.iter().map(|arg| arg.len()).sum())?;
                 }
                 let database = keyspace.selected();
+                let mut limited;
+                let keyspace: &mut dyn KeyspaceMut = match self.meter {
+                    Some(meter) => {
+                        limited = Limited::new(keyspace, meter);
+                        &mut limited
+                    }
+                    None => keyspace,
+                };
                 let mut keyspace = Metered::new(keyspace, self.terms.version);
-                let reply = command::run_write(&mut keyspace, spec, run, &Call { args, seed });
+                let reply = command::run_write(&mut keyspace, spec, run, &Call { args, seed }, None);
                 self.work = keyspace.work();
                 if reply.is_ok() {
                     self.written.add(database, args);
                 }
-                reply
+                match self.meter {
+                    Some(meter) => meter.end_call(reply, false),
+                    None => reply,
+                }
             }
             // The nested call would bypass the checks made for this one.
             _ => Err(NOT_ALLOWED),
@@ -258,10 +285,7 @@ impl<'r, 'k> Commands<'r, 'k> {
                 Ok(Reply::Verbatim(INFO.into()))
             }
             (subcommand, [_, _, rest @ ..]) if has_shared_state && spec.group == Group::PubSub => {
-                let keyspace = Metered::new(self.data.view(), self.terms.version);
-                let reply = subscribers::pubsub(&keyspace, subcommand, rest);
-                self.work = keyspace.work();
-                self.room.take(reply?)
+                self.read(|keyspace| subscribers::pubsub(keyspace, subcommand, rest))
             }
             // In a script, `WAIT` does not block and cannot query other nodes.
             ("wait", [_, count, timeout]) if self.terms.version >= WITH_WAIT => {
@@ -306,6 +330,8 @@ impl Host for Commands<'_, '_> {
         self.work = 0;
         match self.run(args) {
             Ok(reply) => Ok(reply),
+            // A call may have been stopped halfway, so the script must not catch this error.
+            Err(stop) if usage::is_exceeded(&stop) => Err(Aborted),
             Err(Stop::Error(text)) => Ok(Reply::Error(text)),
             Err(Stop::Pending) => {
                 self.is_pending = true;

@@ -14,6 +14,7 @@ use adapter_api::keyspace::{
     Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor,
     Point, RecordVisitor, ScoreStart, ScoreVisitor,
 };
+use adapter_api::usage::Charge;
 use adapter_api::version::{WITH_CHEAP_FIELD_LOOKUP, WITH_RANKS};
 use bytes::Bytes;
 
@@ -140,6 +141,11 @@ where
 
     fn count_work(&self, bytes: u64) {
         self.count(bytes / BYTES);
+        self.inner.count_work(bytes);
+    }
+
+    fn charge(&self, charge: Charge<'_>) -> Outcome<()> {
+        self.inner.charge(charge)
     }
 
     fn visit_content(&self, visit: &mut ContentVisitor<'_>) -> Outcome<()> {

@@ -38,10 +38,11 @@ pub use eval::{is_reading_run, is_run};
 pub use functions::library_name;
 pub use scripts::sha_of;
 
+use super::wrappers;
 use adapter_api::version::WITH_SHARED_STATE;
 
 use crate::command::arg::is;
-use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut, resolve};
+use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut};
 
 const G: Group = Group::Scripting;
 const NONE: Flags = Flags::NONE;
@@ -98,7 +99,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         .syntax("function numkeys [key...] [arg...]")
         .key("RO access")
         .note("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"),
-    Spec::nested(SCRIPT, -5, G, eval::run_with_context).keys(Keys::Found(keys_of_wrapped_script)).with(
+    Spec::nested(SCRIPT, -5, G, eval::run_with_context).keys(Keys::Found(wrappers::keys)).with(
         Flags::INTERNAL,
         "7.2.0",
         DEPENDS,
@@ -250,13 +251,6 @@ static SUB_FUNCTION: &[Spec] = &[
         .flags(Flags::ALLOW_BUSY)
         .tips("nondeterministic_output request_policy:all_shards response_policy:special"),
 ];
-
-/// The keys of the script's command in `raft.script terms …`.
-fn keys_of_wrapped_script(args: &[&[u8]]) -> Vec<usize> {
-    let inner = args.get(2..).unwrap_or_default();
-    let keys = resolve(inner).map(|spec| spec.key_indices(inner)).unwrap_or_default();
-    keys.into_iter().map(|index| index + 2).collect()
-}
 
 /// Strips the `raft.script` wrapper from a call, if it has one.
 pub fn called<'a, 'b>(args: &'a [&'b [u8]]) -> &'a [&'b [u8]] {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::pages;
 use crate::command::arg::{int_at_least, is, meta_of, parse_i64};
-use crate::command::{Call, store, text};
+use crate::command::{Call, meter, store, text};
 
 type Operation = fn(&dyn Keyspace, &[&[u8]]) -> Outcome<Vec<Bytes>>;
 
@@ -85,6 +85,7 @@ pub(super) fn sintercard(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     let mut count = 0;
     visit_intersection(keyspace, keys, |members| {
         count += members.len() as u64;
+        members.iter().for_each(|member| meter::release(keyspace, member.len()));
         if count >= most { Flow::Break(()) } else { Flow::Continue(()) }
     })?;
     Ok(Reply::count(count.min(most)))
@@ -152,7 +153,11 @@ fn union(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
     let (mut seen, mut result) = (HashSet::new(), Vec::new());
     gather(present.iter().map(|key| {
         pages::visit(keyspace, key, |members| {
-            result.extend(members.into_iter().filter(|member| seen.insert(member.clone())));
+            result.extend(
+                members
+                    .into_iter()
+                    .filter(|member| meter::retain(keyspace, member, seen.insert(member.clone()))),
+            );
             Ok(Flow::Continue(()))
         })
     }))?;
@@ -168,6 +173,6 @@ fn union(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
 fn retain(keyspace: &dyn Keyspace, key: &[u8], members: &mut Vec<Bytes>, wanted: bool) -> Outcome<()> {
     let found = gather(members.iter().map(|member| keyspace.set_has(key, member)))?;
     let mut found = found.into_iter();
-    members.retain(|_| found.next() == Some(wanted));
+    members.retain(|member| meter::retain(keyspace, member, found.next() == Some(wanted)));
     Ok(())
 }

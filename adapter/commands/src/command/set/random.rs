@@ -35,6 +35,7 @@ pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         keyspace.remove(key)?;
         return Ok(all);
     }
+    random::declare_picks(keyspace, meta.len, count)?;
     let members = random::pick_distinct(&mut chance, meta.len, count, &mut |from, each| {
         keyspace.set_visit(key, from, each)
     })?;
@@ -57,6 +58,7 @@ pub(super) fn srandmember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<R
     };
     let mut chance = SeededRng::new(call.seed);
     let visit = &mut |from, each: &mut random::NameVisitor<'_>| keyspace.set_visit(key, from, each);
+    random::declare_picks(keyspace, meta.len, count.map_or(1, i64::unsigned_abs))?;
     match count {
         None => Ok(Reply::bulk_or_null(random::pick_one(&mut chance, visit)?)),
         Some(count) => Ok(Reply::bulks(picks::pick(&mut chance, meta.len, count, visit)?)),
@@ -72,8 +74,9 @@ pub(super) fn sscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
         return Ok(scan::empty());
     };
     let mut pager = Pager::new(&args);
-    let mut offer =
-        |point, member: &[u8]| pager.offer(point, member, |items| items.push(Reply::bulk(member)));
+    let mut offer = |point, member: &[u8]| {
+        pager.offer_metered(keyspace, point, member, |items| items.push(Reply::bulk(member)))
+    };
     if scan::is_whole(keyspace, call.key(), from)? {
         keyspace.set_visit_all(call.key(), &mut |member| offer(from, member))?;
     } else {

@@ -49,7 +49,7 @@ impl Claim {
         open.put(keyspace, entry.0, before, now)?;
         let now_ms = keyspace.now_ms();
         open.consumer(keyspace, self.caller)?.active = Some(now_ms);
-        if self.only_ids { Ok(Reply::Bulk(entry.0.text())) } else { entries::reply(entry) }
+        if self.only_ids { Ok(Reply::Bulk(entry.0.text())) } else { entries::reply(keyspace, entry) }
     }
 }
 

@@ -3,10 +3,12 @@
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
+use adapter_api::usage::Charge;
 use bytes::Bytes;
 
 use super::Id;
 use super::records::{Head, corrupt, entry_name, id_of, pack_fields, successor, unpack_fields};
+use crate::command::meter;
 
 /// An entry: its id, and its record.
 pub(in crate::command) type Entry = (Id, Bytes);
@@ -51,7 +53,12 @@ fn visit(
     let (from, to) = (entry_name(from), successor(entry_name(to)));
     let mut failed = Ok(());
     keyspace.stream_visit(key, &from, &to, range.direction, &mut |name, record| match id_of(name) {
-        Ok(id) => each(id, record),
+        Ok(id) => {
+            // A visitor charges what it keeps.
+            meter::release(keyspace, name.len());
+            meter::release(keyspace, record.len());
+            each(id, record)
+        }
         Err(stop) => {
             failed = Err(stop);
             Flow::Break(())
@@ -72,6 +79,7 @@ pub(in crate::command) fn read(
         return Ok(entries);
     }
     visit(keyspace, key, head, &range, &mut |id, record| {
+        meter::hold(keyspace, record.len());
         entries.push((id, Bytes::copy_from_slice(record)));
         bytes = bytes.saturating_add(record.len());
         if entries.len() as u64 >= range.count || bytes >= range.bytes {
@@ -122,6 +130,7 @@ pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Ra
 pub(super) fn ids(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Range) -> Outcome<Vec<Id>> {
     let mut ids = Vec::new();
     visit(keyspace, key, head, range, &mut |id, _| {
+        meter::hold(keyspace, 0);
         ids.push(id);
         if (ids.len() as u64) < range.count { Flow::Continue(()) } else { Flow::Break(()) }
     })?;
@@ -150,13 +159,20 @@ pub(super) fn find_many(
 }
 
 /// Formats an entry for a reply.
-pub(super) fn reply((id, record): &Entry) -> Outcome<Reply> {
-    Ok(Reply::Array(vec![Reply::Bulk(id.text()), Reply::bulks(unpack_fields(record)?)]))
+pub(super) fn reply(keyspace: &dyn Keyspace, (id, record): &Entry) -> Outcome<Reply> {
+    Ok(Reply::Array(vec![Reply::Bulk(id.text()), fields_reply(keyspace, record)?]))
+}
+
+/// Formats the fields and values of an entry. Short ones take far more memory here than in the record.
+pub(super) fn fields_reply(keyspace: &dyn Keyspace, record: &Bytes) -> Outcome<Reply> {
+    let fields = unpack_fields(record)?;
+    keyspace.charge(Charge::Hold((3 + fields.len() as u64) * meter::VALUE_OVERHEAD / 2))?;
+    Ok(Reply::bulks(fields))
 }
 
 /// Formats entries as an array reply.
-pub(super) fn replies(entries: &[Entry]) -> Outcome<Reply> {
-    entries.iter().map(reply).collect::<Outcome<_>>().map(Reply::Array)
+pub(super) fn replies(keyspace: &dyn Keyspace, entries: &[Entry]) -> Outcome<Reply> {
+    entries.iter().map(|entry| reply(keyspace, entry)).collect::<Outcome<_>>().map(Reply::Array)
 }
 
 /// Appends an entry, whose id must exceed the last generated id. The head is not saved.

@@ -89,7 +89,7 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
             let edge = |direction| {
                 let entries =
                     entries::read(keyspace, key, &head, Range { direction, count: 1, ..Range::ALL })?;
-                entries.first().map_or(Ok(Reply::Null), entries::reply)
+                entries.first().map_or(Ok(Reply::Null), |entry| entries::reply(keyspace, entry))
             };
             fields.push(("groups", Reply::count(head.groups)));
             fields.push(("first-entry", edge(Direction::Forward)?));
@@ -99,7 +99,7 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
             // `COUNT 0` means no limit.
             let count = if count == 0 { u64::MAX } else { count };
             let shown = entries::read(keyspace, key, &head, Range { count, ..Range::ALL })?;
-            fields.push(("entries", entries::replies(&shown)?));
+            fields.push(("entries", entries::replies(keyspace, &shown)?));
             let groups = group::groups(keyspace, key)?.into_iter();
             let groups = groups.map(|(name, group)| full_group(keyspace, key, &head, (name, group), count));
             fields.push(("groups", Reply::Array(groups.collect::<Outcome<_>>()?)));

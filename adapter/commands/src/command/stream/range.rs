@@ -50,7 +50,7 @@ fn range(
         return Ok(Reply::NullArray);
     }
     let range = Range { from, to, direction, count, ..Range::ALL };
-    entries::replies(&entries::read(keyspace, call.key(), &head, range)?)
+    entries::replies(keyspace, &entries::read(keyspace, call.key(), &head, range)?)
 }
 
 /// `XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]`

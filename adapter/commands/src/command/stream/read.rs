@@ -9,7 +9,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use super::entries::{self, Entry, Range};
 use super::group::{self, OpenGroup};
 use super::id::parse;
-use super::records::{Group, Pending, corrupt, unpack_fields};
+use super::records::{Group, Pending, corrupt};
 use super::{Head, Id, idle};
 use crate::command::arg::{self, is};
 use crate::command::{Call, recent, text};
@@ -191,7 +191,7 @@ pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
         let range = Range { from, count: args.count, ..Range::ALL };
         let entries = entries::read(keyspace, key, &head, range)?;
         if !entries.is_empty() {
-            served.push((Reply::bulk(key), entries::replies(&entries)?));
+            served.push((Reply::bulk(key), entries::replies(keyspace, &entries)?));
         }
     }
     Ok(answer(served))
@@ -269,8 +269,8 @@ fn no_such_group(key: &[u8], group: &[u8]) -> Stop {
 }
 
 /// An entry in a reply to `CLAIM`, with its idle time and the number of earlier deliveries.
-fn with_history((id, record): &Entry, idle: u64, deliveries: u64) -> Outcome<Reply> {
-    let fields = Reply::bulks(unpack_fields(record)?);
+fn with_history(keyspace: &dyn Keyspace, (id, record): &Entry, idle: u64, deliveries: u64) -> Outcome<Reply> {
+    let fields = entries::fields_reply(keyspace, record)?;
     Ok(Reply::Array(vec![Reply::Bulk(id.text()), fields, Reply::count(idle), Reply::count(deliveries)]))
 }
 
@@ -297,7 +297,11 @@ impl Delivery<'_> {
         };
         for entry in self.of_new(keyspace, open, room)? {
             let is_detailed = self.args.claims.is_some();
-            replies.push(if is_detailed { with_history(&entry, 0, 0)? } else { entries::reply(&entry)? });
+            replies.push(if is_detailed {
+                with_history(keyspace, &entry, 0, 0)?
+            } else {
+                entries::reply(keyspace, &entry)?
+            });
         }
         Ok((!replies.is_empty()).then_some(Reply::Array(replies)))
     }
@@ -323,7 +327,12 @@ impl Delivery<'_> {
             open.consumer(keyspace, self.caller)?.active = Some(now_ms);
             room.count -= 1;
             room.bytes = room.bytes.saturating_sub(record.len());
-            replies.push(with_history(&(id, record), now_ms.saturating_sub(before.delivered), before.count)?);
+            replies.push(with_history(
+                keyspace,
+                &(id, record),
+                now_ms.saturating_sub(before.delivered),
+                before.count,
+            )?);
             if room.bytes == 0 {
                 room.count = 0;
                 break;
@@ -375,7 +384,7 @@ impl Delivery<'_> {
             };
             let count = Pending::count_after(keyspace, before.count);
             open.put(keyspace, id, Some(before), Pending { delivered: now_ms, count, ..before })?;
-            replies.push(entries::reply(&(id, record))?);
+            replies.push(entries::reply(keyspace, &(id, record))?);
         }
         Ok(Reply::Array(replies))
     }

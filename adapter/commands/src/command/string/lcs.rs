@@ -3,6 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, Kind, gather};
+use adapter_api::usage::Charge;
 use adapter_api::version::WITH_LCS_COST;
 use bytes::Bytes;
 
@@ -61,6 +62,7 @@ pub(super) fn lcs(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     if keyspace.cluster_version() >= WITH_LCS_COST {
         keyspace.count_work(cells * size_of::<u32>() as u64);
     }
+    keyspace.charge(Charge::Hold(cells * size_of::<u32>() as u64))?;
     let table = Table::new(&left, &right);
     let len = Reply::Integer(i64::from(table.get(left.len(), right.len())));
     if options.len {

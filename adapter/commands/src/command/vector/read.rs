@@ -132,6 +132,7 @@ pub(super) fn vrandmember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<R
     };
     let rng = &mut SeededRng::new(call.seed);
     let visit: &mut Visit<'_> = &mut |from, each| set.visit_names(keyspace, from, each);
+    random::declare_picks(keyspace, set.len, count.map_or(1, i64::unsigned_abs))?;
     let picked = match count {
         None => return random::pick_one(rng, visit).map(Reply::bulk_or_null),
         Some(count @ 0..) => random::pick_distinct(rng, set.len, count.unsigned_abs(), visit)?,

@@ -6,6 +6,7 @@ use std::collections::BinaryHeap;
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Point};
+use adapter_api::usage::Charge;
 
 use super::filter::Filter;
 use super::read::{attributes_reply, with_element};
@@ -15,7 +16,7 @@ use super::{
     visit_all,
 };
 use crate::command::arg::{self, is, parse_i64};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// About how many elements a scan reads in the time of one look-up.
 const LOOKUP_COST: u64 = 4;
@@ -79,7 +80,9 @@ impl Search {
         except: Option<&[u8]>,
     ) -> Outcome<Reply> {
         let (unit, mut best, mut work) = (math::unit(query), BinaryHeap::<Hit>::new(), 0);
+        meter::stream(keyspace)?;
         let mut consider = |element: Element<'_>| {
+            let work_before = work;
             let distance = element.distance(&unit);
             let is_better = best.len() < self.count
                 || best.peek().is_some_and(|worst| distance.to_bits() < worst.distance);
@@ -89,17 +92,24 @@ impl Search {
                 && except != Some(element.name)
                 && self.filter.as_ref().is_none_or(|filter| filter.matches(element.attributes, &mut work))
             {
-                if best.len() == self.count {
-                    best.pop();
+                if best.len() == self.count
+                    && let Some(worst) = best.pop()
+                {
+                    meter::release(keyspace, worst.name.len() + worst.attributes.len());
                 }
                 let attributes = if self.with_attributes { element.attributes.to_vec() } else { Vec::new() };
+                meter::hold(keyspace, element.name.len() + attributes.len());
                 best.push(Hit { distance: distance.to_bits(), name: element.name.to_vec(), attributes });
             }
+            // The meter remembers a failure, and ends the visit.
+            let _ = keyspace.charge(Charge::Work(work - work_before));
         };
         match self.candidates(keyspace, set, query)? {
             Some(names) => {
                 for name in names {
-                    consider(Element::decode(&name, &set.get(keyspace, &name)?.ok_or_else(corrupt)?)?);
+                    let stored = set.get(keyspace, &name)?.ok_or_else(corrupt)?;
+                    meter::release(keyspace, stored.len());
+                    consider(Element::decode(&name, &stored)?);
                 }
             }
             None => visit_all(keyspace, set.key, &mut |element| {
@@ -128,6 +138,7 @@ impl Search {
         set.visit_sketches(keyspace, Point(0), &mut |name, sketch| {
             let (lowest, highest) = query.bounds(sketch);
             if lowest <= cutoff {
+                meter::hold(keyspace, name.len());
                 candidates.push((lowest, name.to_vec()));
                 nearest.push(highest.to_bits());
                 if nearest.len() > count {

@@ -3,6 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::KeyspaceMut;
+use adapter_api::usage::Charge;
 
 use super::{
     Element, INVALID_VECTOR, Layout, MAX_DIMENSION, MAX_EFFORT, Quantization, VectorSet, dimension_mismatch,
@@ -28,6 +29,7 @@ pub(super) fn vadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     let attributes = parse_options(options, &mut layout)?;
     if let Some(dimension) = reduced {
         layout = Layout { dimension, input_dimension: given as u32, ..layout };
+        keyspace.charge(Charge::Work(size_of_val(&vector[..]) as u64 * u64::from(dimension)))?;
         vector = math::project(&vector, dimension);
     }
     if !layout.is_valid() || !math::is_valid(&vector) {

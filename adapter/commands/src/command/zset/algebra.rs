@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::source::{Source, number};
 use super::{Scored, members, sort, store, with_scores};
 use crate::command::arg::{self, int_at_least, is};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, meter, recent, text};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -100,6 +100,7 @@ pub(super) fn zintercard(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     let mut count = 0;
     request.visit_intersection(keyspace, |members| {
         count += members.len() as u64;
+        members.iter().for_each(|(member, _)| meter::release(keyspace, member.len()));
         if count >= most { Flow::Break(()) } else { Flow::Continue(()) }
     })?;
     Ok(Reply::count(count.min(most)))
@@ -209,10 +210,13 @@ impl<'a> Request<'a> {
         gather(self.by_size().iter().map(|source| {
             source.visit(keyspace, |members| {
                 for (member, score) in members {
-                    let score = source.weighted(self.aggregate.input(score));
+                    let (score, len) = (source.weighted(self.aggregate.input(score)), member.len());
                     scores
                         .entry(member)
-                        .and_modify(|sum| *sum = self.aggregate.of(*sum, score))
+                        .and_modify(|sum| {
+                            *sum = self.aggregate.of(*sum, score);
+                            meter::release(keyspace, len);
+                        })
                         .or_insert(score);
                 }
                 Ok(Flow::Continue(()))
@@ -240,6 +244,9 @@ impl<'a> Request<'a> {
                 members = members
                     .into_iter()
                     .zip(scores)
+                    .filter(|((member, _), other_score)| {
+                        meter::retain(keyspace, member, other_score.is_some())
+                    })
                     .filter_map(|((member, score), other_score)| {
                         // NaN is kept here: as in Redis, it turns a sum into 0, and MIN and MAX ignore it.
                         let other_score = other.weight * self.aggregate.input(other_score?);
@@ -263,7 +270,9 @@ impl<'a> Request<'a> {
         first.visit(keyspace, |mut members| {
             for other in others.iter().filter(|other| other.len > 0) {
                 let mut scores = other.scores(keyspace, &members)?.into_iter();
-                members.retain(|_| matches!(scores.next(), Some(None)));
+                members.retain(|(member, _)| {
+                    meter::retain(keyspace, member, matches!(scores.next(), Some(None)))
+                });
             }
             result.append(&mut members);
             Ok(Flow::Continue(()))

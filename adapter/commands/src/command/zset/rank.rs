@@ -6,7 +6,7 @@ use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, ScoreStart};
 use bytes::Bytes;
 
 use crate::command::arg::{is, meta_of};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// The number of members in the first stride of a rank search.
 const FIRST_STRIDE: u64 = 64;
@@ -87,6 +87,7 @@ impl Search {
         let mut last = None;
         let start = ScoreStart::Element(self.at.1, &self.at.0);
         keyspace.zset_visit_by_score(key, start, self.direction, &mut |member, score| {
+            meter::release(keyspace, member.len());
             // The first element is the one that the last stride ended on.
             if seen == most {
                 last = Some((Bytes::copy_from_slice(member), score));

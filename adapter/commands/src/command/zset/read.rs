@@ -75,7 +75,9 @@ pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
                 if !is_small {
                     return Flow::Break(());
                 }
-                pager.offer(Point(0), member, |items| add_scored(items, member, score, args.names_only))
+                pager.offer_metered(keyspace, Point(0), member, |items| {
+                    add_scored(items, member, score, args.names_only)
+                })
             },
         )?;
         if is_small {
@@ -107,7 +109,8 @@ fn page_in_hash_order(keyspace: &dyn Keyspace, key: &[u8], args: &ScanArgs<'_>) 
     };
     let mut pager = Pager::new(args);
     keyspace.zset_visit(key, from, &mut |point, member, score| {
-        pager.offer(point, member, |items| add_scored(items, member, score, args.names_only))
+        pager
+            .offer_metered(keyspace, point, member, |items| add_scored(items, member, score, args.names_only))
     })?;
     Ok(pager.reply())
 }
@@ -138,6 +141,7 @@ pub(super) fn zrandmember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<R
     let Some(count) = count else {
         return Ok(Reply::bulk_or_null(random::pick_one(&mut chance, visit)?));
     };
+    random::declare_picks(keyspace, meta.len, count.unsigned_abs())?;
     let members = picks::pick(&mut chance, meta.len, count, visit)?;
     if !with_scores {
         return Ok(Reply::bulks(members));

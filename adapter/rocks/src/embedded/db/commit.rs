@@ -129,7 +129,10 @@ impl Store {
     /// Commits a run to RocksDB, after everything that is buffered. `is_tracked`: its changes enter the dirty log.
     pub(crate) fn commit(&self, commit: Commit, is_tracked: bool) -> Result<(), StorageError> {
         let Commit { is_cleared, ranges, effects, dirty, state } = commit;
-        let mut batch = WriteBatch::default();
+        // A batch that grows would hold a large run twice while it is moved.
+        let rows = effects.iter().flat_map(|effects| effects.unordered());
+        let mut batch =
+            WriteBatch::with_capacity_bytes(rows.map(|(key, effect)| effect.size(key.bytes())).sum());
         if is_cleared {
             // Drain first, so that `delete_all` knows which families hold data.
             self.lock_and_drain()?;

@@ -8,6 +8,7 @@ use adapter_api::keyspace::following::{Following, Replay};
 use adapter_api::keyspace::{
     CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MAX_DATABASES, Order, Point,
 };
+use adapter_api::usage::Measured;
 use bytes::Bytes;
 
 use crate::embedded::db::databases::Change;
@@ -273,6 +274,14 @@ impl KeyspaceMut for Txn<'_> {
 
     fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {
         if self.source.speculated.is_empty() { Ok(None) } else { self.adopt(args) }
+    }
+
+    fn speculated_usage(&self, args: &[&[u8]]) -> Option<Measured> {
+        self.usage_of_result(args)
+    }
+
+    fn spill(&mut self) -> Outcome<()> {
+        self.source.spill_after_savepoint()
     }
 
     fn note_following(&mut self, following: Following) {

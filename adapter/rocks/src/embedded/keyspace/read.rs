@@ -3,6 +3,7 @@
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::following::Following;
 use adapter_api::keyspace::ranks::{rank_by_walk, select_by_walk};
+use adapter_api::keyspace::size::content_bytes_by_walk;
 use adapter_api::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
     KeyVisitor, Keyspace, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
@@ -80,6 +81,38 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         let record =
             if meta.kind == Kind::String { Some(Record::inline(meta.len)) } else { self.record(name)? };
         Ok(record.map_or(0, |record| record.weight(name)))
+    }
+
+    /// Reads the lengths of remote values from their pointers.
+    fn content_bytes(&self, key: &[u8], meta: &Meta, limit: u64) -> Outcome<u64> {
+        let Some(content) =
+            self.members(&self.name(key)?)?.filter(|_| matches!(meta.kind, Kind::List | Kind::Hash))
+        else {
+            return content_bytes_by_walk(self, key, meta, limit);
+        };
+        let mut total = 0;
+        let mut add = |field: &[u8], stored: &[u8]| {
+            total += self.live_len(stored)?.map_or(0, |len| field.len() as u64 + len);
+            Ok(if total < limit { Flow::Continue(()) } else { Flow::Break(()) })
+        };
+        let _ = if meta.kind == Kind::Hash {
+            self.scan_members(&content, Point(0), &mut |_, field, stored| add(field, stored))?
+        } else {
+            let [first, end] =
+                [0, meta.len].map(|index| place_key(content.version, content.record.head + index));
+            self.source.scan(
+                Family::Elements,
+                &KeyRange::new(first, end),
+                Direction::Forward,
+                &mut |_, stored| add(b"", stored),
+            )?
+        };
+        Ok(total.min(limit))
+    }
+
+    fn hash_value_len(&self, key: &[u8], field: &[u8]) -> Outcome<u64> {
+        let Some(hash) = self.members(&self.name(key)?)? else { return Ok(0) };
+        Ok(self.member(&hash, field, |stored| self.live_len(stored))?.transpose()?.flatten().unwrap_or(0))
     }
 
     fn fetch_all(&self, key: &[u8]) -> Outcome<()> {

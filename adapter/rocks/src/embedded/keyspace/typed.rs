@@ -247,6 +247,15 @@ impl<S: Reader> TypedKeyspace<S> {
         }
     }
 
+    /// The length of a stored value, without fetching it; none if it has expired.
+    pub(super) fn live_len(&self, stored: &[u8]) -> Outcome<Option<u64>> {
+        Ok(match Value::decode_timed(stored)? {
+            (Some(deadline), _) if deadline <= self.now_ms => None,
+            (_, Value::Inline(bytes)) => Some(bytes.len() as u64),
+            (_, Value::Remote(pointer)) => Some(pointer.len),
+        })
+    }
+
     /// Looks up a value in a key's content.
     pub(crate) fn value(
         &self,

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex};
 
 use adapter_api::batch::{Assembly, Batch, CommandBuffer};
 use adapter_api::events::{Event, EventInterest, Listener};
-use adapter_api::keyspace::{Direction, ORDERED_FROM_VERSION};
-use adapter_api::{Adapter, Reply, Run};
+use adapter_api::keyspace::Direction;
+use adapter_api::{Adapter, Reply, Run, version};
 use tempfile::TempDir;
 
 use super::{copy_of, position, setup, wait};
@@ -78,7 +78,7 @@ impl Node {
 
     fn apply(&mut self, batch: Batch) -> Vec<Reply> {
         self.index += 1;
-        let batch = batch.at_revision(self.index).at_version(ORDERED_FROM_VERSION);
+        let batch = batch.at_revision(self.index).at_version(version::CURRENT);
         wait(self.adapter.apply(Run { batches: vec![batch], position: position(self.index) }))
             .unwrap()
             .concat()
@@ -92,7 +92,7 @@ impl Node {
     fn prepare(&self, commands: &CommandBuffer) -> Assembly {
         let mut assembly = Assembly::new(UPLOAD, commands.bytes().len() as u64);
         assert!(assembly.add(0, commands.bytes()));
-        let whole = assembly.take_whole(ORDERED_FROM_VERSION).unwrap();
+        let whole = assembly.take_whole(version::CURRENT).unwrap();
         wait(wait(self.adapter.speculate(whole)).unwrap().unwrap());
         assembly
     }

@@ -15,11 +15,12 @@ use adapter_api::events::Class;
 use adapter_api::keyspace::{
     Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Point, ScoreStart, gather,
 };
+use adapter_api::usage::Charge;
 use bytes::Bytes;
 pub(super) use options::find_keys;
 
 use self::options::Options;
-use crate::command::{Call, store, text};
+use crate::command::{Call, meter, store, text};
 
 const NOT_A_SCORE: Stop = Stop::text("ERR One or more scores can't be converted into double");
 
@@ -91,6 +92,7 @@ fn rows(keyspace: &dyn Keyspace, key: &[u8], options: &Options<'_>) -> Outcome<V
     if options.get.is_empty() {
         return Ok(elements.into_iter().map(Some).collect());
     }
+    keyspace.charge(Charge::Hold((elements.len() * options.get.len()) as u64 * meter::VALUE_OVERHEAD))?;
     let lookups = elements.iter().flat_map(|element| options.get.iter().map(move |get| (element, get)));
     gather(lookups.map(|(element, get)| get.lookup(keyspace, element)))
 }
@@ -175,6 +177,7 @@ fn all_elements(keyspace: &dyn Keyspace, key: &[u8], kind: Kind) -> Outcome<Vec<
 /// Sorts by the `BY` weights or by the elements themselves. Numeric ties are broken by comparing the elements' bytes;
 /// an `ALPHA` sort is stable.
 fn sorted(keyspace: &dyn Keyspace, elements: Vec<Bytes>, options: &Options<'_>) -> Outcome<Vec<Bytes>> {
+    keyspace.charge(Charge::Hold(elements.len() as u64 * meter::VALUE_OVERHEAD))?;
     let weights = match &options.by {
         Some(by) => gather(elements.iter().map(|element| by.lookup(keyspace, element)))?,
         None => elements.iter().cloned().map(Some).collect(),

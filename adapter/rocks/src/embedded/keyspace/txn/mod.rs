@@ -105,6 +105,10 @@ pub(crate) struct Overlay<'s> {
     /// Nothing of the versions from here on is in the store.
     unspilled_from: u64,
     has_spilled: bool,
+    /// A savepoint has kept effects from the last spill.
+    is_spill_due: bool,
+    /// The rows of removed content that were deleted one by one.
+    point_deletes: u64,
     /// Approximate size of the effects since the last spill.
     bytes: usize,
     /// Effects are spilled when they take this many bytes.
@@ -151,6 +155,8 @@ impl<'s> Overlay<'s> {
             new_from: next,
             unspilled_from: next,
             has_spilled: false,
+            is_spill_due: false,
+            point_deletes: 0,
             bytes: 0,
             spill_bytes: SPILL_BYTES,
             mark: None,
@@ -309,6 +315,16 @@ impl<'s> Overlay<'s> {
         if self.bytes < self.spill_bytes || self.cleared { Ok(()) } else { self.spill_now() }
     }
 
+    /// Spills what the last savepoint has kept in memory.
+    pub(crate) fn spill_after_savepoint(&mut self) -> Outcome<()> {
+        if self.is_spill_due && !self.cleared { self.spill_now() } else { Ok(()) }
+    }
+
+    /// Whether the run should take no further batch: it is large, or can spill no more.
+    pub(crate) fn should_end(&self) -> bool {
+        self.has_spilled || self.cleared || self.gathered.is_large()
+    }
+
     /// Fails in a dry run, and if a speculative run may write no more to the store.
     fn may_spill(&self) -> Outcome<()> {
         if self.dry_run.is_some() {
@@ -342,6 +358,7 @@ impl<'s> Overlay<'s> {
         }
         self.unspilled_from = self.state.next_version;
         self.has_spilled = true;
+        self.is_spill_due = self.mark.is_some();
         self.bytes = 0;
         Ok(())
     }

@@ -14,8 +14,20 @@ use crate::embedded::keyspace::reader::Reader;
 /// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
 /// memtable flush ([`tombstones`](crate::embedded::db::tombstones)). They pay off only for many rows.
 const MAX_POINT_DELETES: u64 = 512;
+/// After this many point deletes in a run, they would take too much memory: a short command can name many keys.
+const MAX_POINT_DELETES_OF_RUN: u64 = 1 << 20;
+/// Up to this many point deletes take no more memory than a range deletion.
+const FEW_POINT_DELETES: u64 = 4;
 
 impl Overlay<'_> {
+    /// Decides whether to delete this many rows one by one.
+    fn admits_point_deletes(&mut self, count: u64) -> bool {
+        let most =
+            if self.point_deletes < MAX_POINT_DELETES_OF_RUN { MAX_POINT_DELETES } else { FEW_POINT_DELETES };
+        self.point_deletes += if count <= most { count } else { 0 };
+        count <= most
+    }
+
     /// Deletes the content of a record: row by row if it is small, otherwise with a range tombstone.
     pub(crate) fn drop_content(&mut self, record: &Record) -> Outcome<()> {
         let Some(version) = record.version else { return Ok(()) };
@@ -49,7 +61,7 @@ impl Overlay<'_> {
 
     /// Deletes the positions `from..to` of a version.
     pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
-        if to.saturating_sub(from) > MAX_POINT_DELETES {
+        if !self.admits_point_deletes(to.saturating_sub(from)) {
             self.delete_range(family, place_key(version, from), place_key(version, to));
             return Ok(());
         }
@@ -82,7 +94,7 @@ impl Overlay<'_> {
         upper: KeyBuf,
         count: u64,
     ) -> Outcome<Option<u64>> {
-        if count <= MAX_POINT_DELETES {
+        if self.admits_point_deletes(count) {
             let (mut found, mut bytes) = (Vec::new(), 0);
             let range = KeyRange::new(lower.clone(), upper.clone());
             let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
@@ -128,5 +140,29 @@ impl Overlay<'_> {
         self.loading = false;
         self.state.databases = Databases::default();
         self.state.live_bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::*;
+    use crate::embedded::keyspace::txn::Txn;
+    use crate::embedded::tests::{around, new_store, put_list};
+
+    #[test]
+    fn a_run_with_many_point_deletes_turns_to_ranges() {
+        let (_dir, store) = new_store();
+        for rows in around(FEW_POINT_DELETES) {
+            put_list(&store, rows as usize, 1);
+            for earlier in around(MAX_POINT_DELETES_OF_RUN) {
+                let mut txn = Txn::begin(&store, None);
+                txn.source.point_deletes = earlier;
+                assert!(txn.remove(b"k").unwrap());
+                let is_range = rows > FEW_POINT_DELETES && earlier >= MAX_POINT_DELETES_OF_RUN;
+                assert_eq!(txn.source.effect_counts().1, usize::from(is_range));
+            }
+        }
     }
 }

@@ -14,6 +14,7 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::Keyspace;
+use adapter_api::usage::Measured;
 use rocksdb::Snapshot;
 
 use super::{Overlay, Spill, Txn};
@@ -94,6 +95,7 @@ impl<'s> Speculation<'s> {
 #[derive(Debug)]
 pub(crate) struct Speculated {
     reply: Reply,
+    usage: Measured,
     database: u8,
     databases: Databases,
     cluster_version: u16,
@@ -120,7 +122,7 @@ impl<'s> Txn<'s> {
     }
 
     /// Ends a speculative run whose command has given this reply.
-    pub(crate) fn into_speculated(mut self, reply: Reply) -> Outcome<Speculated> {
+    pub(crate) fn into_speculated(mut self, reply: Reply, usage: Measured) -> Outcome<Speculated> {
         self.source.spill_now()?;
         let database = self.selected();
         let Overlay {
@@ -129,6 +131,7 @@ impl<'s> Txn<'s> {
         let Speculation { reads, written, .. } = speculation.ok_or(Stop::Pending)?;
         Ok(Speculated {
             reply,
+            usage,
             database,
             databases: state.databases,
             cluster_version,
@@ -140,6 +143,12 @@ impl<'s> Txn<'s> {
             holes,
             gathered,
         })
+    }
+
+    /// What the speculative run of a call has used.
+    pub(in crate::embedded::keyspace) fn usage_of_result(&self, args: &[&[u8]]) -> Option<Measured> {
+        let call = args.first()?.as_ptr().addr();
+        self.source.speculated.iter().find(|(address, _)| *address == call).map(|(_, result)| result.usage)
     }
 
     /// Adopts the result for a call, if there is one and it is still valid. Returns the reply.

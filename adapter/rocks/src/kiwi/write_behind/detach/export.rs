@@ -21,7 +21,7 @@ pub(super) fn write(keyspace: &dyn Keyspace, exports: &[Export], path: &Path) ->
             keyspace.select(*database);
             file.write_all(&Request::new(&[b"SELECT", database.to_string().as_bytes()]).encode())?;
         }
-        let payload = match command::read(keyspace, &[b"dump", key], 0).unwrap_or_else(Reply::from) {
+        let payload = match command::read_unlimited(keyspace, &[b"dump", key]).unwrap_or_else(Reply::from) {
             Reply::Bulk(payload) => payload,
             other => {
                 return Err(io::Error::other(format!("cannot dump key '{}': {other:?}", key.escape_ascii())));

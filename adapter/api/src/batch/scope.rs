@@ -1,0 +1,178 @@
+//! The limits that precede a client's commands in a batch.
+
+use bytes::{Buf, BufMut};
+
+use super::{CommandBuffer, Commands, malformed};
+use crate::error::StorageError;
+use crate::usage::Usage;
+
+/// A scope starts with the head of a command without arguments, which is otherwise invalid.
+const MARKER: [u8; 4] = [0; 4];
+/// The size of an encoded scope.
+pub(super) const BYTES: usize = MARKER.len() + 4 + 1 + 3 * 8;
+const TRANSACTION: u8 = 1;
+const DEFERRABLE: u8 = 2;
+
+/// The limits of consecutive commands of one client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scope {
+    /// The limits of each command. That of the disk is a ceiling for the running total of large writes.
+    pub limits: Usage,
+    /// The commands share the limits, and are deferred together or not at all.
+    pub is_transaction: bool,
+    /// The commands may be skipped if their entry is full, because the client's node then proposes them again.
+    pub is_deferrable: bool,
+}
+
+impl Scope {
+    /// A scope of independent commands that are never deferred.
+    pub const fn new(limits: Usage) -> Self {
+        Self { limits, is_transaction: false, is_deferrable: false }
+    }
+}
+
+/// The scope that a reader of commands is in.
+#[derive(Default)]
+pub(super) struct Current {
+    scope: Option<Scope>,
+    count: u32,
+    read: u32,
+}
+
+impl Current {
+    /// Advances to the next command, and consumes the scope that precedes it, if any.
+    #[inline]
+    pub(super) fn advance(&mut self, rest: &mut &[u8], commands_left: u32) -> Result<(), StorageError> {
+        if self.read < self.count {
+            self.read += 1;
+        } else if rest.starts_with(&MARKER) {
+            *self = Self::decode(rest, commands_left).ok_or_else(|| malformed("invalid limits"))?;
+        } else {
+            self.scope = None;
+        }
+        Ok(())
+    }
+
+    fn decode(rest: &mut &[u8], commands_left: u32) -> Option<Self> {
+        let mut fields = &rest.split_off(..BYTES)?[MARKER.len()..];
+        let (count, flags) = (fields.get_u32_le(), fields.get_u8());
+        let scope = Scope {
+            limits: Usage::new(fields.get_u64_le(), fields.get_u64_le(), fields.get_u64_le()),
+            is_transaction: flags & TRANSACTION != 0,
+            is_deferrable: flags & DEFERRABLE != 0,
+        };
+        let is_valid = (1..=commands_left).contains(&count) && flags & !(TRANSACTION | DEFERRABLE) == 0;
+        is_valid.then_some(Self { scope: Some(scope), count, read: 1 })
+    }
+}
+
+impl<'a> Commands<'a> {
+    /// The scope of the last command read.
+    pub fn scope(&self) -> Option<Scope> {
+        self.current.scope
+    }
+
+    /// The limits of the last command read.
+    pub fn limits(&self) -> Usage {
+        self.scope().map_or(Usage::IMPLIED_LIMITS, |scope| scope.limits)
+    }
+
+    /// Whether the last command read is in the same scope as the one before it.
+    pub fn continues_scope(&self) -> bool {
+        self.current.scope.is_some() && self.current.read > 1
+    }
+
+    /// Copies the commands with their scopes. `edit` may change a command's arguments, and returns whether to keep it.
+    pub fn rewrite(
+        mut self,
+        mut edit: impl FnMut(&mut Vec<&'a [u8]>) -> bool,
+    ) -> Result<CommandBuffer, StorageError> {
+        let (mut all, mut scoped, mut args) =
+            (CommandBuffer::default(), CommandBuffer::default(), Vec::new());
+        while self.next_into(&mut args)? {
+            if edit(&mut args) {
+                let target = if self.scope().is_some() { &mut scoped } else { &mut all };
+                target.push_in(self.database(), &args);
+            }
+            if let Some(scope) = self.scope().filter(|_| self.current.read == self.current.count) {
+                all.append(&std::mem::take(&mut scoped).in_scope(scope));
+            }
+        }
+        Ok(all)
+    }
+}
+
+impl CommandBuffer {
+    /// Puts the commands, which must have no scope yet, into one. Needs [`WITH_METER`](crate::version::WITH_METER).
+    pub fn in_scope(mut self, scope: Scope) -> Self {
+        if self.is_empty() {
+            return self;
+        }
+        let (len, Usage { memory, work, disk }) = (self.bytes.len(), scope.limits);
+        self.bytes.put_bytes(0, BYTES);
+        self.bytes.copy_within(..len, BYTES);
+        let mut fields = &mut self.bytes[..BYTES];
+        fields.put_slice(&MARKER);
+        fields.put_u32_le(self.count);
+        fields.put_u8(
+            u8::from(scope.is_transaction) * TRANSACTION + u8::from(scope.is_deferrable) * DEFERRABLE,
+        );
+        for limit in [memory, work, disk] {
+            fields.put_u64_le(limit);
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{Assembly, Batch};
+
+    const SCOPE: Scope = Scope { limits: Usage::new(1, 2, 3), is_transaction: true, is_deferrable: false };
+
+    /// Two scopes of two commands each, and one command without a scope.
+    fn sample() -> CommandBuffer {
+        let mut two = CommandBuffer::default();
+        two.push(&[b"GET", b""]);
+        two.push_in(Some(1), &[b"PING"]);
+        let mut all = two.in_scope(SCOPE);
+        all.append(&all.clone());
+        all.push(&[b"PING"]);
+        all
+    }
+
+    /// For each command in a scope, whether it continues the scope.
+    fn shape(mut commands: Commands<'_>) -> Vec<Option<bool>> {
+        let mut shape = Vec::new();
+        while commands.next_into(&mut Vec::new()).unwrap() {
+            assert!(commands.scope().is_none_or(|scope| scope == SCOPE));
+            shape.push(commands.scope().map(|_| commands.continues_scope()));
+        }
+        shape
+    }
+
+    #[test]
+    fn scopes_survive_forwarding_chunking_and_the_removal_of_commands() {
+        let (all, expected) = (sample(), [Some(false), Some(true), Some(false), Some(true), None]);
+        assert_eq!(shape(CommandBuffer::decode(all.bytes(), 5).unwrap().commands()), expected);
+        let mut assembly = Assembly::new(1, all.bytes().len() as u64);
+        assert!((0..).zip(all.bytes()).all(|(at, byte)| assembly.add(at, &[*byte])));
+        assert_eq!(shape(assembly.take_whole(7).unwrap().commands()), expected);
+        let kept = Batch::new(0, 0, [&all]).retain([false, false, false, true, true].into_iter()).unwrap();
+        assert_eq!(shape(kept.commands()), [Some(false), None]);
+    }
+
+    #[test]
+    fn a_malformed_scope_is_rejected() {
+        let all = sample();
+        assert!((0..all.bytes().len()).all(|len| CommandBuffer::decode(&all.bytes()[..len], 5).is_err()));
+        // No commands, a scope in a scope, more commands than follow, and an unknown flag.
+        for (at, byte) in [(4, 0), (4, 3), (4, 6), (8, 4)] {
+            let mut bytes = all.bytes().to_vec();
+            bytes[at] = byte;
+            assert!(CommandBuffer::decode(&bytes, 5).is_err(), "{at} {byte}");
+        }
+    }
+}

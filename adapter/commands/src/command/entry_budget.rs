@@ -1,0 +1,113 @@
+//! Gives each command of a log entry its budget, and bounds the entry as a whole.
+//!
+//! Commands never share a limit with those of other clients. Instead, once an entry has used much, its remaining costly
+//! commands are *deferred*: every node skips them, and the client's node proposes them again.
+
+use adapter_api::Reply;
+use adapter_api::batch::Commands;
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::usage::Usage;
+use adapter_api::version::WITH_METER;
+
+use super::meter::{Budget, disk, writes_only_arguments};
+use super::{Handler, ReadBudget, Spec, scripting};
+
+/// The reply to a deferred command. No command or script can return it.
+pub const DEFERRED: Reply = Reply::Push(Vec::new());
+
+/// An entry that has used more is full. Changing this needs a new cluster version.
+const FULL: Usage = Usage::new(32 << 20, 4_000_000, 32 << 20);
+
+/// How a command of an entry runs.
+pub(super) enum Turn<'b> {
+    Deferred,
+    /// Only on the nodes that need its reply.
+    Optional(&'b mut ReadBudget),
+    Required(&'b mut ReadBudget),
+}
+
+/// The budgets of an entry's commands.
+#[derive(Default)]
+pub(super) struct EntryBudget {
+    is_metered: bool,
+    optional: ReadBudget,
+    /// It can affect what is written, so it must be independent of the reads that only some nodes run.
+    required: ReadBudget,
+    used: Usage,
+    /// The [total](disk::total) before the entry.
+    large_writes: u64,
+    /// The lowest disk limit of its commands.
+    disk_limit: u64,
+    has_flushed: bool,
+    is_deferring: bool,
+}
+
+impl EntryBudget {
+    /// The budgets of the entry that the keyspace is about to apply.
+    pub(super) fn begin(keyspace: &dyn Keyspace, version: u16) -> Outcome<Self> {
+        let is_metered = version >= WITH_METER;
+        let large_writes = if is_metered { disk::total(keyspace)? } else { 0 };
+        Ok(Self { is_metered, large_writes, disk_limit: u64::MAX, ..Self::default() })
+    }
+
+    /// Decides how the command runs that was just read. `spec` is `None` if the call is invalid.
+    pub(super) fn next(&mut self, commands: &Commands<'_>, spec: Option<&Spec>, args: &[&[u8]]) -> Turn<'_> {
+        let read = spec.filter(|spec| matches!(spec.handler, Handler::Read(_)));
+        if !self.is_metered {
+            return if read.is_some() {
+                Turn::Optional(&mut self.optional)
+            } else {
+                Turn::Required(&mut self.required)
+            };
+        }
+        let (scope, limits) = (commands.scope(), disk::limits_at(self.large_writes, commands.limits()));
+        let is_transaction = scope.is_some_and(|scope| scope.is_transaction);
+        if !commands.continues_scope() {
+            self.end_unit();
+            (self.optional, self.required, self.is_deferring) =
+                (ReadBudget::default(), ReadBudget::default(), false);
+        }
+        if !(is_transaction && commands.continues_scope()) {
+            self.end_unit();
+            if is_transaction || !spec.is_some_and(|spec| writes_only_arguments(spec, args)) {
+                self.disk_limit = self.disk_limit.min(limits.disk);
+                let is_full = !self.used.is_within(FULL)
+                    || disk::is_notable(self.used.disk, limits.disk)
+                    || self.has_flushed;
+                self.is_deferring |= is_full && scope.is_some_and(|scope| scope.is_deferrable);
+                self.required.metered = Some(Budget::new(limits));
+            }
+        }
+        if self.is_deferring {
+            Turn::Deferred
+        } else if read.is_some_and(|spec| !is_transaction || scripting::is_reading_run(spec.name)) {
+            // The reads between pipelined writes are small. Those of a transaction must count towards the entry.
+            self.optional.metered.get_or_insert_with(|| Budget::new(limits));
+            Turn::Optional(&mut self.optional)
+        } else {
+            Turn::Required(&mut self.required)
+        }
+    }
+
+    /// Adds the usage of the last command or transaction.
+    #[inline]
+    fn end_unit(&mut self) {
+        if let Some(budget) = &self.required.metered {
+            self.used = self.used.saturating_add(budget.used());
+            self.has_flushed |= budget.has_flushed();
+            self.required.metered = None;
+        }
+    }
+
+    /// Records the usage of the whole entry.
+    pub(super) fn finish(mut self, keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
+        self.end_unit();
+        let usage = &mut keyspace.gathered().usage;
+        *usage = usage.saturating_add(self.used);
+        if disk::is_notable(self.used.disk, self.disk_limit) {
+            disk::set_total(keyspace, self.large_writes.saturating_add(self.used.disk))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,171 @@
+//! The usage of one command, or of one script with all its calls.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use adapter_api::Reply;
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, Measured, Usage, WORK_EXCEEDED};
+
+/// A smaller row is charged each time that it is written.
+const MIN_TRACKED_ROW: u64 = 256;
+/// So are the first rows, up to this size in total, so that short commands need no table.
+const UNTRACKED_BYTES: u64 = 256 << 10;
+
+/// What earlier writes of a script or transaction mean for the price of later ones.
+#[derive(Debug, Default)]
+pub(super) struct Written {
+    total: u64,
+    /// The size that each large row has been charged for, by the hash of its name.
+    rows: BTreeMap<u64, u64>,
+    /// A database was flushed, after which a storage may be unable to spill.
+    pub(super) has_flushed: bool,
+}
+
+impl Written {
+    /// The part of a row's size that has not been charged yet. A row that is overwritten takes its memory only once.
+    pub(super) fn growth(&mut self, row: impl FnOnce() -> u64, size: u64) -> u64 {
+        self.total += size;
+        if size < MIN_TRACKED_ROW || self.total <= UNTRACKED_BYTES {
+            return size;
+        }
+        let charged = self.rows.entry(row()).or_default();
+        size.saturating_sub(std::mem::replace(charged, size.max(*charged)))
+    }
+
+    /// The size that a row has been charged for.
+    pub(super) fn charged(&self, row: u64) -> u64 {
+        self.rows.get(&row).copied().unwrap_or(0)
+    }
+
+    /// Forgets the rows, because their names may now denote others.
+    pub(super) fn forget_rows(&mut self) {
+        self.rows.clear();
+    }
+}
+
+/// Counts resources against limits. Once one is exceeded, every further charge fails.
+#[derive(Debug, Default)]
+pub(in crate::command) struct Meter {
+    limits: Usage,
+    /// The part of the limits that the command's arguments have paid for.
+    pub(super) allowance: Usage,
+    /// Memory that stays in use until the commit.
+    kept: Cell<u64>,
+    /// Memory that is freed when the running call ends.
+    held: Cell<u64>,
+    peak: Cell<u64>,
+    work: Cell<u64>,
+    disk: Cell<u64>,
+    exceeded: Cell<Option<&'static str>>,
+    pub(super) written: RefCell<Written>,
+}
+
+impl Meter {
+    pub(super) fn new(left: Usage, allowance: Usage, written: Written) -> Self {
+        Self { limits: left.saturating_add(allowance), allowance, written: written.into(), ..Self::default() }
+    }
+
+    /// Fails if a limit has been exceeded.
+    #[inline]
+    pub(in crate::command) fn check(&self) -> Outcome<()> {
+        self.exceeded.get().map_or(Ok(()), |text| Err(Stop::text(text)))
+    }
+
+    #[inline]
+    fn add(&self, counter: &Cell<u64>, amount: u64, limit: u64, error: &'static str) -> Outcome<()> {
+        self.check()?;
+        counter.set(counter.get().saturating_add(amount));
+        if counter.get() <= limit {
+            return Ok(());
+        }
+        self.exceeded.set(Some(error));
+        Err(Stop::text(error))
+    }
+
+    /// Charges steps of work.
+    #[inline]
+    pub(super) fn work(&self, steps: u64) -> Outcome<()> {
+        self.add(&self.work, steps, self.limits.work, WORK_EXCEEDED)
+    }
+
+    /// Charges memory until the end of the call.
+    #[inline]
+    pub(super) fn hold(&self, bytes: u64) -> Outcome<()> {
+        self.add(&self.held, bytes, self.limits.memory.saturating_sub(self.kept.get()), MEMORY_EXCEEDED)?;
+        self.peak.set(self.peak.get().max(self.kept.get().saturating_add(self.held.get())));
+        Ok(())
+    }
+
+    pub(super) fn release(&self, bytes: u64) {
+        self.held.set(self.held.get().saturating_sub(bytes));
+    }
+
+    /// Charges memory until the commit.
+    #[inline]
+    pub(in crate::command) fn keep(&self, bytes: u64) -> Outcome<()> {
+        self.hold(bytes)?;
+        self.release(bytes);
+        self.kept.set(self.kept.get().saturating_add(bytes));
+        Ok(())
+    }
+
+    /// Charges disk space.
+    pub(super) fn store(&self, bytes: u64) -> Outcome<()> {
+        self.add(&self.disk, bytes, self.limits.disk, DISK_EXCEEDED)
+    }
+
+    /// What may still be charged.
+    pub(super) fn left(&self) -> Usage {
+        let memory = self.kept.get().saturating_add(self.held.get());
+        self.limits.saturating_sub(Usage::new(memory, self.work.get(), self.disk.get()))
+    }
+
+    /// Ends a call, and charges its reply in place of its reads. A script drops the reply; a client's `is_kept`.
+    pub(in crate::command) fn end_call(&self, outcome: Outcome<Reply>, is_kept: bool) -> Outcome<Reply> {
+        self.held.set(0);
+        match &outcome {
+            Ok(reply) if is_kept => self.keep(reply.size() as u64)?,
+            Ok(reply) => self.hold(reply.size() as u64)?,
+            Err(Stop::Error(_)) => self.check()?,
+            Err(Stop::Pending | Stop::Storage(_)) => {}
+        }
+        self.held.set(0);
+        outcome
+    }
+
+    pub(in crate::command) fn measured(&self) -> Measured {
+        let mut measured = Measured::default();
+        measured.kept = Usage::new(self.kept.get(), self.work.get(), self.disk.get());
+        measured.peak_memory = self.peak.get();
+        measured
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_limit_admits_exactly_its_amount_and_a_failure_lasts() {
+        type Charge = fn(&Meter, u64) -> Outcome<()>;
+        for charge in [Meter::hold as Charge, Meter::keep, Meter::work, Meter::store] {
+            let meter = Meter::new(Usage::new(7, 7, 7), Usage::new(3, 3, 3), Written::default());
+            assert_eq!([9, 1, 1].map(|amount| charge(&meter, amount).is_ok()), [true, true, false]);
+            meter.release(11);
+            assert!(meter.hold(0).is_err());
+        }
+    }
+
+    #[test]
+    fn an_overwritten_row_is_charged_once_beyond_both_thresholds() {
+        let mut written = Written::default();
+        let half = UNTRACKED_BYTES / 2;
+        assert_eq!(
+            [half, half, half, half, half + 1].map(|size| written.growth(|| 1, size)),
+            [half, half, half, 0, 1]
+        );
+        let sizes = [MIN_TRACKED_ROW - 1, MIN_TRACKED_ROW];
+        assert_eq!(sizes.map(|size| written.growth(|| 1, size)), [MIN_TRACKED_ROW - 1, 0]);
+    }
+}

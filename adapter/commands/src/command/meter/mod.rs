@@ -1,0 +1,64 @@
+//! Bounds the memory, work and disk space of every command.
+//!
+//! A command runs on a [keyspace](Limited) that charges each primitive to a [`Meter`] and fails once a limit is exceeded.
+//! The command is then rolled back. Only logical sizes are counted, so all storages stop at the same point. Changing a
+//! price therefore needs a new cluster version.
+//!
+//! Everything that a command reads counts as held until it ends. The functions here correct that for a command that
+//! streams, and declare allocations and loops that its reads do not show. They do nothing without a meter.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `counters` | the usage of one command or script |
+//! | `budget` | what is left for a transaction, and running a command within that |
+//! | [`disk`] | the disk limit of concurrent commands |
+//! | `reads`, `writes` | the price of each primitive |
+
+mod budget;
+mod counters;
+pub mod disk;
+mod reads;
+mod writes;
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::Keyspace;
+use adapter_api::usage::Charge;
+pub use budget::limit_reads;
+pub(super) use budget::{Budget, applies_to_write, writes_only_arguments};
+pub(super) use counters::Meter;
+pub(super) use reads::Limited;
+
+/// The memory of a value beyond its bytes: its allocation, and its slots in a collection and in a reply.
+pub(super) const VALUE_OVERHEAD: u64 = 96;
+/// The bytes that one step of work processes.
+const STEP_BYTES: u64 = 256;
+
+/// Declares that the command keeps none of the elements that it visits, except those that it [holds](hold).
+pub(super) fn stream(keyspace: &dyn Keyspace) -> Outcome<()> {
+    keyspace.charge(Charge::KeepOneIn(u64::MAX))
+}
+
+/// Declares that a visitor keeps a value of this length. The visit fails if that exceeds the limit.
+pub(super) fn hold(keyspace: &dyn Keyspace, len: usize) {
+    // The meter remembers a failure.
+    let _ = keyspace.charge(Charge::Hold(VALUE_OVERHEAD + len as u64));
+}
+
+/// Declares that a value of this length was dropped.
+pub(super) fn release(keyspace: &(impl Keyspace + ?Sized), len: usize) {
+    let _ = keyspace.charge(Charge::Release(VALUE_OVERHEAD + len as u64));
+}
+
+/// Returns `is_kept`, and releases the value if it is false. For the predicate of a filter.
+pub(super) fn retain(keyspace: &dyn Keyspace, value: &[u8], is_kept: bool) -> bool {
+    if !is_kept {
+        release(keyspace, value.len());
+    }
+    is_kept
+}
+
+/// Declares that a value was appended to a buffer, so that only its bytes are kept.
+pub(super) fn pack(keyspace: &dyn Keyspace) {
+    const LENGTH_PREFIX: u64 = 16;
+    let _ = keyspace.charge(Charge::Release(VALUE_OVERHEAD - LENGTH_PREFIX));
+}

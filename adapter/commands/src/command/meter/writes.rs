@@ -1,0 +1,295 @@
+//! The prices of writes.
+//!
+//! A change stays in memory until the commit. The exception is the bulk of a key that the command creates: no reader can
+//! find it yet, so a storage spills it to disk.
+
+use std::ops::{Deref, DerefMut, Range};
+
+use adapter_api::Reply;
+use adapter_api::error::Outcome;
+use adapter_api::events::{Class, EventBuffer};
+use adapter_api::keyspace::forward::forward;
+use adapter_api::keyspace::{
+    Direction, End, Flow, Following, Keyspace, KeyspaceMut, Kind, Meta, Order, Replay,
+};
+use adapter_api::usage::Measured;
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Limited, STEP_BYTES};
+
+/// The steps of a write.
+const WRITE: u64 = 8;
+/// The steps of an element that is copied.
+const COPIED: u64 = 2;
+/// The memory of an uncommitted row beyond its bytes.
+const ROW_OVERHEAD: u64 = 160;
+/// The disk space of a row beyond its bytes.
+const STORED_OVERHEAD: u64 = 16;
+/// Strings and small collections are rewritten in pages of this size.
+const PAGE: u64 = 8 << 10;
+/// A new collection is spilled from this much memory on.
+const SPILLED_FROM: u64 = 256 << 10;
+/// A hash, set or sorted set of up to this many elements is rewritten as a whole.
+const MAX_PACKED: u64 = 512;
+/// The assumed size of each of its elements.
+const PACKED_ELEMENT: u64 = 64;
+
+/// The memory of an uncommitted row. A commit copies it, so it costs more than a value that is read.
+const fn row(bytes: u64) -> u64 {
+    ROW_OVERHEAD + bytes + bytes / 2
+}
+
+/// The bytes that any change of a key rewrites.
+fn record_bytes(meta: Meta) -> u64 {
+    match meta.kind {
+        Kind::String if meta.len <= PAGE => meta.len,
+        Kind::Hash | Kind::Set | Kind::SortedSet if meta.len <= MAX_PACKED => {
+            PAGE.min(meta.len * PACKED_ELEMENT)
+        }
+        _ => 0,
+    }
+}
+
+/// A key that is being written.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    /// The hash of its database and name.
+    id: u64,
+    /// The memory that its further rows take before they are spilled.
+    unspilled: u64,
+}
+
+impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
+    /// The most memory that a new collection takes.
+    fn spilled_from(&self) -> u64 {
+        if self.meter.written.borrow().has_flushed { u64::MAX } else { SPILLED_FROM }
+    }
+
+    fn id(&self, key: &[u8]) -> u64 {
+        xxh3_64_with_seed(key, self.inner.selected().into())
+    }
+
+    fn growth(&self, row: impl FnOnce() -> u64, size: u64) -> u64 {
+        self.meter.written.borrow_mut().growth(row, size)
+    }
+
+    /// Charges a change of a key as a whole. Its name is also copied for listeners.
+    fn replace(&mut self, key: &[u8]) -> Outcome<()> {
+        self.target = None;
+        self.work(WRITE, key.len())?;
+        if self.is_prepaid.get() { Ok(()) } else { self.meter.keep(row(2 * key.len() as u64)) }
+    }
+
+    /// Charges a change inside a key, and the key's record if another key was written last.
+    fn touch(&mut self, key: &[u8]) -> Outcome<Target> {
+        let id = self.id(key);
+        if let Some(target) = self.target.filter(|target| target.id == id) {
+            return self.work(WRITE, key.len()).map(|()| target);
+        }
+        self.replace(key)?;
+        let meta = self.inner.meta(key)?;
+        if !self.is_prepaid.get() {
+            self.meter.keep(row(self.growth(|| id, meta.map_or(0, record_bytes))) - ROW_OVERHEAD)?;
+        }
+        Ok(*self.target.insert(Target { id, unspilled: meta.map_or(self.spilled_from(), |_| u64::MAX) }))
+    }
+
+    /// Charges a row of a key, and returns by how much it grows. Rows without a `name` never overwrite each other.
+    fn change(&mut self, key: &[u8], name: Option<&[u8]>, bytes: usize) -> Outcome<u64> {
+        if self.is_prepaid.get() {
+            return Ok(0);
+        }
+        let Target { id, unspilled } = self.touch(key)?;
+        self.work(0, bytes)?;
+        let name = name.filter(|_| unspilled > 0);
+        let growth =
+            name.map_or(bytes as u64, |name| self.growth(|| xxh3_64_with_seed(name, id), bytes as u64));
+        let memory = row(growth).min(unspilled);
+        self.target = Some(Target { id, unspilled: unspilled - memory });
+        self.meter.keep(memory).map(|()| growth + STORED_OVERHEAD)
+    }
+
+    fn put(&mut self, key: &[u8], name: Option<&[u8]>, bytes: usize) -> Outcome<()> {
+        let growth = self.change(key, name, bytes)?;
+        self.meter.store(growth)
+    }
+
+    /// Charges a key that takes over the record of another.
+    fn relocate(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
+        self.meter.written.borrow_mut().forget_rows();
+        self.touch(from)?;
+        self.replace(to)
+    }
+
+    fn flush(&mut self) -> Outcome<()> {
+        self.meter.written.borrow_mut().has_flushed = true;
+        self.replace(b"")
+    }
+
+    /// Charges the elements that move when the `changed` indices of a list are opened or closed.
+    fn shift(&mut self, key: &[u8], changed: Range<u64>) -> Outcome<()> {
+        self.touch(key)?;
+        let len = self.inner.meta(key)?.map_or(0, |meta| meta.len);
+        let moved =
+            if changed.end < len.saturating_sub(changed.start) { 0..changed.end } else { changed.start..len };
+        if moved.is_empty() {
+            return Ok(());
+        }
+        let (left, mut memory) = (self.meter.left().memory, 0);
+        // Repeated shifts towards one end rewrite the same rows.
+        let side = self.id(key) ^ (1 + u64::from(moved.start == 0));
+        let paid = self.meter.written.borrow().charged(side);
+        self.inner.list_visit(key, moved.start, Direction::Forward, &mut |index, element| {
+            memory += row(element.len() as u64);
+            let fits = self.work(COPIED, element.len()).is_ok() && memory.saturating_sub(paid) <= left;
+            if fits && index + 1 < moved.end { Flow::Continue(()) } else { Flow::Break(()) }
+        })?;
+        self.meter.keep(self.growth(|| side, memory))
+    }
+
+    /// Charges a copy of a key, and nothing after it.
+    pub(super) fn prepay_copy(&self, key: &[u8]) -> Outcome<()> {
+        let Some(meta) = self.inner.meta(key)? else { return Ok(()) };
+        let elements = if meta.kind == Kind::String { 1 } else { meta.len };
+        self.meter.work(elements.saturating_mul(COPIED))?;
+        let left = self.meter.left();
+        let limit = left.disk.min(left.work.saturating_mul(STEP_BYTES)).saturating_add(STEP_BYTES);
+        let bytes = self.inner.content_bytes(key, &meta, limit)?;
+        self.meter.work(bytes / STEP_BYTES)?;
+        self.meter.store(bytes + elements * STORED_OVERHEAD)?;
+        self.meter.keep((row(bytes) + elements * ROW_OVERHEAD).min(self.spilled_from()))?;
+        self.is_prepaid.set(true);
+        Ok(())
+    }
+}
+
+/// Writes, each with the method that charges it first.
+macro_rules! charged {
+    ($(fn $name:ident($($arg:ident: $type:ty),*) -> $result:ty: $charge:ident($($with:expr),*);)*) => {
+        $(fn $name(&mut self, $($arg: $type),*) -> Outcome<$result> {
+            self.$charge($($with),*)?;
+            self.inner.$name($($arg),*)
+        })*
+    };
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
+    forward! {
+        fn keeps_revisions() -> bool;
+        fn speculated_usage(args: &[&[u8]]) -> Option<Measured>;
+    }
+
+    forward! { mut
+        fn set_revision(revision: u64) -> ();
+        fn set_order(order: Order) -> ();
+        fn set_cluster_version(version: u16) -> ();
+        fn gathered() -> &mut EventBuffer;
+        fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
+        fn adopt_speculated(args: &[&[u8]]) -> Outcome<Option<Reply>>;
+        fn note_following(following: Following) -> ();
+        fn set_replay(replay: Option<Replay>) -> ();
+        fn mark() -> ();
+        fn keep() -> ();
+        fn undo() -> ();
+        fn spill() -> Outcome<()>;
+    }
+
+    charged! {
+        fn remove(key: &[u8]) -> bool: replace(key);
+        fn reap(key: &[u8]) -> bool: replace(key);
+        fn set_deadline(key: &[u8], deadline: Option<u64>) -> (): touch(key);
+        fn rename(from: &[u8], to: &[u8]) -> (): relocate(from, to);
+        fn move_to(key: &[u8], database: u8) -> (): relocate(key, key);
+        fn swap(one: u8, other: u8) -> (): relocate(b"", b"");
+        fn clear_database() -> (): flush();
+        fn clear() -> (): flush();
+        fn hash_put(key: &[u8], field: &[u8], value: &[u8]) -> bool: put(key, Some(field), field.len() + value.len());
+        fn hash_write(key: &[u8], field: &[u8], value: &[u8]) -> bool: put(key, Some(field), field.len() + value.len());
+        fn hash_remove(key: &[u8], field: &[u8]) -> bool: change(key, None, field.len());
+        fn set_put(key: &[u8], member: &[u8]) -> bool: put(key, Some(member), member.len());
+        fn set_remove(key: &[u8], member: &[u8]) -> bool: change(key, None, member.len());
+        fn zset_put(key: &[u8], member: &[u8], score: f64) -> Option<f64>: put(key, Some(member), 2 * member.len());
+        fn zset_remove(key: &[u8], member: &[u8]) -> Option<f64>: change(key, None, member.len());
+        fn list_push(key: &[u8], end: End, element: &[u8]) -> (): put(key, None, element.len());
+        fn list_set(key: &[u8], index: u64, element: &[u8]) -> (): put(key, None, element.len());
+        fn list_remove(key: &[u8], indices: &[u64]) -> ():
+            shift(key, indices.first().map_or(0, |first| *first)..indices.last().map_or(0, |last| last + 1));
+        fn list_trim(key: &[u8], start: u64, end: u64) -> (): touch(key);
+        fn stream_save(key: &[u8], len: u64) -> (): touch(key);
+        fn records_save(key: &[u8], kind: Kind, len: u64) -> (): touch(key);
+        fn stream_put(key: &[u8], name: &[u8], record: &[u8]) -> (): put(key, Some(name), name.len() + record.len());
+        fn stream_insert(key: &[u8], name: &[u8], record: &[u8]) -> (): put(key, None, name.len() + record.len());
+        fn stream_remove(key: &[u8], name: &[u8]) -> (): change(key, None, name.len());
+        fn stream_remove_range(key: &[u8], from: &[u8], to: &[u8], count: u64) -> ():
+            change(key, None, from.len() + to.len());
+    }
+
+    fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
+        if self.meter.keep(row(2 * key.len() as u64)).is_ok() {
+            self.inner.notify(class, name, key);
+        }
+    }
+
+    fn publish(&mut self, channel: &[u8], message: &[u8], sharded: bool) {
+        if self.meter.keep(ROW_OVERHEAD + (channel.len() + message.len()) as u64).is_ok() {
+            self.inner.publish(channel, message, sharded);
+        }
+    }
+
+    fn copy_in_bulk(&mut self, from: &[u8], database: u8, to: &[u8]) -> Outcome<bool> {
+        Ok(self.is_prepaid.get() && self.inner.copy_in_bulk(from, database, to)?)
+    }
+
+    fn string_put(&mut self, key: &[u8], value: &[u8], deadline: Option<u64>) -> Outcome<()> {
+        if !self.is_prepaid.get() {
+            self.replace(key)?;
+            self.work(0, value.len())?;
+            let len = value.len() as u64;
+            if len > PAGE && !self.meter.written.borrow().has_flushed {
+                self.meter.store(key.len() as u64 + len)?;
+            } else {
+                let growth = self.growth(|| self.id(key), len);
+                self.meter.keep(row(growth) - ROW_OVERHEAD)?;
+                self.meter.store(key.len() as u64 + growth)?;
+            }
+        }
+        self.inner.string_put(key, value, deadline)
+    }
+
+    fn string_write(&mut self, key: &[u8], offset: u64, bytes: &[u8]) -> Outcome<()> {
+        let (end, old_len) = (offset + bytes.len() as u64, self.meta(key)?.map_or(0, |meta| meta.len));
+        // Only some storages store the padding.
+        self.meter.work(offset.saturating_sub(old_len) / STEP_BYTES)?;
+        for page in offset / PAGE..end.div_ceil(PAGE) {
+            self.put(key, Some(&page.to_le_bytes()), PAGE.min(end.max(old_len) - page * PAGE) as usize)?;
+        }
+        self.inner.string_write(key, offset, bytes)
+    }
+
+    /// The deadline is stored with the value, which is therefore rewritten.
+    fn hash_set_deadline(&mut self, key: &[u8], field: &[u8], deadline: Option<u64>) -> Outcome<()> {
+        let value = if self.is_prepaid.get() { 0 } else { self.inner.hash_value_len(key, field)? };
+        self.change(key, Some(field), 2 * field.len() + value as usize)?;
+        self.inner.hash_set_deadline(key, field, deadline)
+    }
+
+    fn hash_reap(&mut self, key: &[u8], limit: u64) -> Outcome<u64> {
+        self.touch(key)?;
+        let removed = self.inner.hash_reap(key, limit)?;
+        self.meter.keep(removed * ROW_OVERHEAD).map(|()| removed)
+    }
+
+    fn list_pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
+        self.change(key, None, 0)?;
+        let element = self.inner.list_pop(key, end)?;
+        self.found(element)
+    }
+
+    fn list_insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
+        self.shift(key, index..index)?;
+        self.put(key, None, element.len())?;
+        self.inner.list_insert(key, index, element)
+    }
+}

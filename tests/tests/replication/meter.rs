@@ -1,1 +1,0 @@
-//! Commands that exceed the limits of the meter.
