@@ -31,10 +31,10 @@ const BY_HASH: u8 = 1;
 const NEVER: u64 = 1 << 53;
 
 /// A sorted set of the registrations, scored by their tokens.
-const REGISTRY: &[u8] = b"watched missing keys";
+pub(super) const REGISTRY: &[u8] = b"watched missing keys";
 /// A sorted set of three numbers, which outlives the registry.
-const COUNTERS: &[u8] = b"watch counters";
-const LAST_TOKEN: &[u8] = b"last token";
+pub(super) const COUNTERS: &[u8] = b"watch counters";
+pub(super) const LAST_TOKEN: &[u8] = b"last token";
 const LAST_USE: &[u8] = b"last use";
 /// Eviction searches from this token on, and so skips the storage's tombstones.
 const LAST_EVICTED: &[u8] = b"last evicted";

@@ -11,6 +11,7 @@ pub mod bitmap;
 pub mod blocking;
 pub mod bloom;
 pub mod cluster;
+pub mod derived_keys;
 mod dry_run;
 pub mod effects;
 pub mod effort;

@@ -8,7 +8,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut, SHARED_STATE};
 
 use super::{in_database, in_database_mut};
 
-const KEY: &[u8] = b"script clock";
+pub(crate) const KEY: &[u8] = b"script clock";
 
 /// The last value that `TIME` produced in this run, in microseconds of log time.
 #[derive(Clone, Copy, Debug, Default)]

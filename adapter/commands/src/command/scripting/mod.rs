@@ -20,7 +20,7 @@
 //! back completely.
 
 pub mod calls;
-mod clock;
+pub(super) mod clock;
 mod context;
 pub(crate) mod digest;
 mod eval;
