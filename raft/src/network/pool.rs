@@ -32,6 +32,7 @@ use super::traffic::Traffic;
 use super::version::Version;
 use crate::discovery::NodeDiscovery;
 use crate::host;
+use crate::host::socket::Socket;
 use crate::types::NodeId;
 
 /// How long a connection may take to open.
@@ -329,18 +330,24 @@ impl Pool {
         stream.set_nodelay().map_err(failed)?;
         let address = stream.peer_addr().map_err(failed)?;
         stage.set(Stage::PROVING);
-        let met = async {
-            let encrypted = stream.call(&self.credentials.tls, self.address(), self.target).await;
-            let mut stream = encrypted.map_err(HandshakeError::from)?;
-            let met = handshake::call(&mut stream, &self.credentials, self.target).await?;
-            Ok((stream, met))
-        };
-        let met = timeout(HANDSHAKE_TIMEOUT, met).await.map_err(|_| {
+        let met = timeout(HANDSHAKE_TIMEOUT, self.authenticate(stream)).await.map_err(|_| {
             self.place.reached_wrong_node();
             self.silent()
         })?;
         let (stream, met) = met.map_err(|error| self.unproven(&error))?;
         Ok((address, stream, met))
+    }
+
+    async fn authenticate(&self, socket: Socket) -> Result<(Stream, AuthenticatedPeer), HandshakeError> {
+        let mut stream = socket.call(&self.credentials.tls, self.address(), self.target).await?;
+        let met = handshake::call(&mut stream, &self.credentials, self.target).await?;
+        Ok((stream, met))
+    }
+
+    /// Whether a new connection is refused, or is accepted and dropped, as by a TCP proxy whose target is down.
+    pub(crate) async fn is_port_closed(&self, deadline: Instant) -> bool {
+        let met = async { self.authenticate(self.place.connect(CONNECT_TIMEOUT).await?).await };
+        matches!(timeout_at(deadline, met).await, Ok(Err(error)) if error.is_hang_up())
     }
 
     /// Opens a connection for the next call.

@@ -189,15 +189,17 @@ impl Campaign {
         let vote = vote.filter(|vote| vote.committed && vote.leader_id.node_id != self.id)?;
         let (leader, began) = (vote.leader_id.node_id, Instant::now());
         let deadline = began + self.elections.shortest_timeout() / 2;
-        let is_gone =
-            match self.leadership.peer(leader)?.call(path::CONFIRM, wire::encode_vote(&vote), deadline).await
-            {
-                Ok(confirmed) => confirmed[..] == [0],
-                Err(CallError::NotSent { kind, .. }) => kind == Some(ErrorKind::ConnectionRefused),
-                // It has restarted.
-                Err(CallError::Refused { status, .. }) => status == StatusCode::SERVICE_UNAVAILABLE,
-                Err(CallError::Lost { .. }) => false,
-            };
+        let pool = self.leadership.peer(leader)?;
+        let is_gone = match pool.call(path::CONFIRM, wire::encode_vote(&vote), deadline).await {
+            Ok(confirmed) => confirmed[..] == [0],
+            Err(CallError::NotSent { kind: Some(ErrorKind::ConnectionRefused), .. }) => true,
+            // It has restarted.
+            Err(CallError::Refused { status, .. }) => status == StatusCode::SERVICE_UNAVAILABLE,
+            // A TCP proxy accepts connections for a dead leader, and may close old ones only when they are used.
+            Err(CallError::NotSent { .. } | CallError::Lost { .. }) => {
+                Instant::now() < deadline && pool.is_port_closed(deadline).await
+            }
+        };
         let earlier = self.leadership.voters().last()?.range(..self.id).filter(|id| **id != leader).count();
         // Even the first voter waits, so that the others have finished their probes.
         let turn = TICK / 2 + (STAGGER + 2 * began.elapsed()) * earlier as u32;

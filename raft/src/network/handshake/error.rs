@@ -38,6 +38,20 @@ pub(crate) enum HandshakeError {
     Connection(io::Error),
 }
 
+impl HandshakeError {
+    /// Whether the connection was refused, or has ended without an answer. TLS reports that as an unexpected end.
+    pub(crate) fn is_hang_up(&self) -> bool {
+        use io::ErrorKind::{ConnectionRefused, NotConnected, UnexpectedEof};
+        match self {
+            Self::Closed { silent } => *silent,
+            Self::Connection(error) => {
+                matches!(error.kind(), ConnectionRefused | NotConnected | UnexpectedEof)
+            }
+            _ => false,
+        }
+    }
+}
+
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};

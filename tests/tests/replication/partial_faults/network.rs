@@ -100,8 +100,18 @@ fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn only_a_leader_whose_port_is_closed_is_replaced_before_the_election_timeout() {
+    pause_and_kill_leader(Cluster::start_with);
+}
+
+#[test]
+#[ignore = "make test-all: fault injection"]
+fn only_a_dead_leader_behind_a_tcp_proxy_is_replaced_before_the_election_timeout() {
+    pause_and_kill_leader(Cluster::start_linked);
+}
+
+fn pause_and_kill_leader(start: impl FnOnce(&[Engine], &[(&str, &str)]) -> Cluster) {
     const TIMEOUT: Duration = Duration::from_secs(8);
-    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.election_timeout_max", "8s")]);
+    let mut cluster = start(&[Engine::Embedded; 3], &[("raft.election_timeout_max", "8s")]);
     // A node that has just started honors the longest promise that it may have made before.
     sleep(TIMEOUT);
     let leader = cluster.leader();
@@ -114,4 +124,21 @@ fn only_a_leader_whose_port_is_closed_is_replaced_before_the_election_timeout() 
     cluster.kill(leader);
     // The request timeout is shorter than the election timeout.
     run(&cluster, follower, "SET after yes");
+}
+
+#[test]
+#[ignore = "make test-all: fault injection"]
+fn a_tcp_proxy_that_drops_the_connections_of_a_running_leader_does_not_shorten_its_lease() {
+    let settings =
+        [("raft.lease_reads", "true"), ("raft.election_timeout_max", "3s"), ("raft.request_timeout", "1s")];
+    let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
+    // Outlasts the promises that nodes assume at their start.
+    sleep(Duration::from_secs(3));
+    let leader = cluster.leader();
+    run(&cluster, leader, "SET k old");
+    let read = || ask::<String>(&mut cluster.connect(leader), "RAFT.READ lease GET k").ok();
+    cluster.isolate(leader);
+    assert_eq!(read().as_deref(), Some("old"));
+    wait_for("a new leader", || ask::<()>(&mut cluster.connect((leader + 1) % 3), "SET k new").is_ok());
+    assert_eq!(read(), None);
 }
