@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::answer::{Failure, HttpResponse};
 use super::call::HttpRequest;
+use super::credentials;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
@@ -139,6 +140,11 @@ fn refused(error: ChangeError) -> Failure {
         _ => StatusCode::CONFLICT,
     };
     Failure::new(status, error.text())
+}
+
+pub(super) fn divergence(shared: &Shared) -> Result<HttpResponse, Failure> {
+    credentials::confirmed(shared)?;
+    HttpResponse::json(&serde_json::json!({ "keys": shared.handle.proxies().differing_keys() }))
 }
 
 pub(super) fn health(shared: &Shared) -> Result<HttpResponse, Failure> {

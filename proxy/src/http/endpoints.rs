@@ -21,7 +21,7 @@ struct Endpoint {
     method: &'static str,
     /// The accepted query parameters. Others are rejected, so that typos are noticed.
     arguments: &'static [&'static str],
-    /// For a mutating endpoint, the equivalent command, whose ACL permission it requires.
+    /// For an endpoint that changes something or shows data, the equivalent command, whose ACL permission it requires.
     command: &'static [&'static str],
     about: &'static str,
 }
@@ -106,6 +106,13 @@ const ENDPOINTS: &[Endpoint] = &[
         about: "all links between the members, and the resulting health",
     },
     Endpoint {
+        path: "/cluster/divergence",
+        method: "GET",
+        arguments: &[],
+        command: &["KEYS"],
+        about: "the keys in which the replicas differ",
+    },
+    Endpoint {
         path: "/metrics",
         method: "GET",
         arguments: &[],
@@ -187,7 +194,7 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
         };
         return Err(Failure::bad(format!("{} has no argument {unknown:?}; it has {known}", endpoint.path)));
     }
-    if call.method == Method::GET {
+    if call.method == Method::GET && endpoint.command.is_empty() {
         return serve(state, endpoint, call).await;
     }
     let node = node(state)?;
@@ -195,9 +202,12 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
     if endpoint.path == console::commands::PATH {
         return console::commands::answer(node, call, &login).await;
     }
-    if let Err(failure) = admit_change(node, endpoint, call, &login) {
+    if let Err(failure) = authorize(node, endpoint, call, &login) {
         audited::refused(node, call, &login, &failure).await;
         return Err(failure);
+    }
+    if call.method == Method::GET {
+        return serve(state, endpoint, call).await;
     }
     let user = login.name();
     audited::begun(node, call, &user).await;
@@ -206,13 +216,8 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
     answered
 }
 
-/// Rejects a change that is unauthorized, or may be a cross-site request.
-fn admit_change(
-    shared: &Shared,
-    endpoint: &Endpoint,
-    call: &HttpRequest,
-    login: &Login,
-) -> Result<(), Failure> {
+/// Rejects a request that is unauthorized, or may be a cross-site request.
+fn authorize(shared: &Shared, endpoint: &Endpoint, call: &HttpRequest, login: &Login) -> Result<(), Failure> {
     origin::check(&shared.config.load(), call, matches!(login, Login::User(_)))?;
     let is_replacement = endpoint.command == ["RAFT.NODE", "ADD"] && cluster::is_replacement(call);
     let command = if is_replacement { &["RAFT.NODE", "REPLACE"] } else { endpoint.command };
@@ -234,6 +239,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &HttpRequest) -> Result
         ("POST", "/cluster/members") => cluster::add_member(node(state)?, call).await,
         ("DELETE", "/cluster/members") => cluster::remove_member(node(state)?, call).await,
         (_, "/cluster/health") => cluster::health(node(state)?),
+        (_, "/cluster/divergence") => cluster::divergence(node(state)?),
         ("POST", "/cluster/voters") => cluster::promote(node(state)?, call).await,
         ("DELETE", "/cluster/voters") => cluster::demote(node(state)?, call).await,
         (_, "/cluster/leader") => cluster::transfer(node(state)?, call).await,

@@ -3,7 +3,7 @@
 //! A node keeps running sums of the hashes, so two nodes compare all entries that both remember with one number. Only if
 //! that differs do they exchange the hash of each entry.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,7 +11,7 @@ use adapter::effect_hash::BatchHash;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::election::majority::is_quorum;
+use super::witnesses::Witnesses;
 use crate::network::wire;
 use crate::repair::divergence::Verdict;
 use crate::types::NodeId;
@@ -166,7 +166,7 @@ impl EffectLog {
 
 /// The verdict on `node`. A majority counts only if its members agree on every entry that they share. A node that is
 /// part of a majority is [`Verdict::Equal`]: the other one reports itself.
-pub(crate) fn judge(node: NodeId, all: &BTreeMap<NodeId, Hashes>, voters: &[BTreeSet<NodeId>]) -> Verdict {
+pub(crate) fn judge(node: NodeId, all: &BTreeMap<NodeId, Hashes>, witnesses: &Witnesses) -> Verdict {
     let Some(own) = all.get(&node) else { return Verdict::Equal };
     let agreeing = |with: &Hashes, index: u64| -> Vec<NodeId> {
         let agrees = |other: &Hashes| other.at(index).is_some() && with.first_difference(other).is_none();
@@ -176,10 +176,10 @@ pub(crate) fn judge(node: NodeId, all: &BTreeMap<NodeId, Hashes>, voters: &[BTre
     for (peer, theirs) in all {
         let Some(index) = own.first_difference(theirs) else { continue };
         let by = agreeing(theirs, index);
-        if is_quorum(voters, &by) {
+        if witnesses.are_majority(&by) {
             return Verdict::Outvoted { index, by };
         }
-        if !is_quorum(voters, &agreeing(own, index)) {
+        if !witnesses.are_majority(&agreeing(own, index)) {
             first = first.min(index);
             with.push(*peer);
         }
@@ -205,7 +205,7 @@ mod tests {
     /// The verdict on the first of three voters.
     fn judged(logs: &[EffectLog]) -> Verdict {
         let all = (1..).zip(logs).map(|(id, log)| (id, log.hashes(0..u64::MAX))).collect();
-        judge(1, &all, &[BTreeSet::from([1, 2, 3])])
+        judge(1, &all, &Witnesses::except(3, &[]))
     }
 
     #[test]
@@ -228,6 +228,14 @@ mod tests {
         assert_eq!(judged(&[log(0..20, &[7]), sound()]), disputed(&[2]));
         assert_eq!(judged(&[log(0..20, &[7]), sound(), log(8..20, &[])]), disputed(&[2]));
         assert_eq!(judged(&[7, 8, 9].map(|wrong| log(0..20, &[wrong]))), disputed(&[2, 3]));
+    }
+
+    #[test]
+    fn both_sides_report_a_dispute_if_the_majority_needs_a_copy() {
+        let all = (1..).zip([7, 8, 8]).map(|(id, wrong)| (id, log(0..9, &[wrong]).hashes(0..9))).collect();
+        for (node, with) in [(1, vec![2, 3]), (2, vec![1]), (3, vec![1])] {
+            assert_eq!(judge(node, &all, &Witnesses::except(3, &[3])), Verdict::Disputed { index: 7, with });
+        }
     }
 
     #[test]

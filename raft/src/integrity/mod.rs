@@ -6,12 +6,14 @@
 //! | [`effects`] | the hashes of the effects of recent entries, and their comparison |
 //! | [`content`] | a member's part in a comparison of all content |
 //! | [`tally`] | the result of such a comparison |
+//! | [`witnesses`] | the members that count for a majority in any comparison |
+//! | [`provenance`] | whether this member's content is an unconfirmed copy |
 //! | [`quarantine`] | the state of a storage that is not trusted |
 //! | [`guarded`] | the storage as clients see it, which forwards reads during a quarantine |
 //! | [`fetch`] | fetches a snapshot from a sound peer |
 //! | [`evidence`] | keeps diverged content for inspection |
 //!
-//! None of this changes a stored format or the log. A release without it answers that the path is unknown, and is left
+//! None of this needs a cluster version. A release without it answers that the path is unknown, and is left
 //! out of comparisons.
 
 pub(crate) mod content;
@@ -19,8 +21,10 @@ pub(crate) mod effects;
 pub(crate) mod evidence;
 pub(crate) mod fetch;
 pub(crate) mod guarded;
+pub(crate) mod provenance;
 pub(crate) mod quarantine;
 pub(crate) mod tally;
+pub(crate) mod witnesses;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,6 +55,8 @@ pub(crate) enum Request {
         count: u32,
         now_ms: u64,
     },
+    /// Asks for the member's [`witnesses::Standing`]. Release a5319ab rejects it.
+    Standing,
 }
 
 /// Sends a request to several members at once. Returns the answers that arrive in time.

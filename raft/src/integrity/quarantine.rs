@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use tokio::sync::watch;
+use tokio::sync::{RwLock, RwLockWriteGuard, watch};
 
 use crate::health::alarms::{Alarms, Kind};
 use crate::types::NodeId;
@@ -23,15 +23,22 @@ pub(crate) struct Fault {
     pub(crate) detail: String,
     /// The members that are known to have the right content.
     pub(crate) sources: Vec<NodeId>,
+    /// An operator has chosen the source during a dispute, which confirms the copy.
+    pub(crate) settles_dispute: bool,
 }
 
 impl Fault {
     pub(crate) fn corrupt(reason: impl std::fmt::Display) -> Self {
-        Self { kind: Kind::Corrupt, detail: format!("the storage: {reason}"), sources: Vec::new() }
+        Self {
+            kind: Kind::Corrupt,
+            detail: format!("the storage: {reason}"),
+            sources: Vec::new(),
+            settles_dispute: false,
+        }
     }
 
     pub(crate) fn diverged(detail: String, sources: Vec<NodeId>) -> Self {
-        Self { kind: Kind::Diverged, detail, sources }
+        Self { kind: Kind::Diverged, detail, sources, settles_dispute: false }
     }
 }
 
@@ -46,6 +53,7 @@ pub(crate) struct Quarantine {
     epoch: AtomicU64,
     /// The last entry that was skipped during a suspension.
     skipped: AtomicU64,
+    deciding: RwLock<()>,
 }
 
 impl Quarantine {
@@ -68,6 +76,20 @@ impl Quarantine {
             *current = Some(fault);
             true
         });
+    }
+
+    /// Keeps peers from choosing this storage as their source, while this node decides whether to give it up.
+    pub(crate) async fn begin_deciding(&self) -> RwLockWriteGuard<'_, ()> {
+        self.deciding.write().await
+    }
+
+    pub(crate) fn can_be_source(&self) -> bool {
+        self.deciding.try_read().is_ok_and(|_guard| !self.is_active())
+    }
+
+    /// Whether this node reports a dispute, or is being rebuilt to settle one.
+    pub(crate) fn is_in_dispute(&self) -> bool {
+        self.fault().map_or_else(|| self.alarms.is_raised(Kind::Diverged), |fault| fault.settles_dispute)
     }
 
     /// Stops applying entries to a storage that is in quarantine.

@@ -49,12 +49,13 @@ pub trait ProxyHandler: Send + Sync + 'static {
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes>;
 }
 
-/// This node's proxy request handler, and its view of the leader and the quorum.
+/// This node's proxy request handler, and its view of the leader, the quorum and the replicas.
 #[derive(Default)]
 pub struct Proxies {
     respondent: OnceLock<Arc<dyn ProxyHandler>>,
     leader: watch::Sender<Leader>,
     is_cut_off: watch::Sender<bool>,
+    differing_keys: watch::Sender<Vec<String>>,
 }
 
 impl Proxies {
@@ -84,6 +85,16 @@ impl Proxies {
     pub async fn majority_lost(&self) {
         // The sender is borrowed, so the channel cannot close.
         let _ = self.is_cut_off.subscribe().wait_for(|is_cut_off| *is_cut_off).await;
+    }
+
+    /// The first keys that differed in the last comparison of all content, as `'name' (db 0)`.
+    pub fn differing_keys(&self) -> Vec<String> {
+        self.differing_keys.borrow().clone()
+    }
+
+    /// Returns whether the keys have changed.
+    pub(crate) fn set_differing_keys(&self, keys: &[String]) -> bool {
+        self.differing_keys.send_replace(keys.to_vec()) != keys
     }
 
     /// Returns whether the value has changed.

@@ -10,12 +10,15 @@ use std::path::Path;
 use adapter::durable_file;
 
 use crate::integrity::quarantine::Fault;
+use crate::integrity::witnesses::Witnesses;
 use crate::node::error::StartError;
 use crate::types::NodeId;
 
 /// Marks a storage that has diverged and is not rebuilt yet. It says how that was found, and on a second line which
 /// members have the right content. Release 80ee39d writes only the first line, and refuses to start with the file.
 pub(super) const NOTE: &str = "diverged";
+/// Follows the members for [`Fault::settles_dispute`]. Release a5319ab ignores it.
+const SETTLES: &str = "settles";
 
 /// Each other voter's digests after the requested entries, in request order; `None` where unknown.
 pub(crate) type Answers = BTreeMap<NodeId, Vec<Option<u64>>>;
@@ -27,13 +30,12 @@ pub(crate) enum Verdict {
     Equal,
     /// These nodes differ after entry `index`, but no majority agrees on another digest.
     Disputed { index: u64, with: Vec<NodeId> },
-    /// These nodes, a majority of the voters, agree on another digest after entry `index`.
+    /// These nodes agree on another digest after entry `index`, and their witnesses are a majority of the voters.
     Outvoted { index: u64, by: Vec<NodeId> },
 }
 
-/// Compares this node's digests, in ascending index order, with those of other voters. `voters` is the total number of
-/// voters, including this node if it is one.
-pub(crate) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize) -> Verdict {
+/// Compares this node's digests, in ascending index order, with those of other voters.
+pub(crate) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, witnesses: &Witnesses) -> Verdict {
     let mut verdict = Verdict::Equal;
     for (place, (index, mine)) in own.iter().enumerate() {
         let Some(mine) = *mine else { continue };
@@ -44,7 +46,7 @@ pub(crate) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize
             }
         }
         let index = *index;
-        if let Some(by) = others.values().find(|nodes| nodes.len() * 2 > voters) {
+        if let Some(by) = others.values().find(|nodes| witnesses.are_majority(nodes)) {
             return Verdict::Outvoted { index, by: by.clone() };
         }
         let mut with: Vec<NodeId> = others.into_values().flatten().collect();
@@ -58,7 +60,8 @@ pub(crate) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize
 
 /// Records that the storage in this data directory has diverged.
 pub(super) fn note(data_dir: &Path, fault: &Fault) -> io::Result<()> {
-    let sources: Vec<String> = fault.sources.iter().map(NodeId::to_string).collect();
+    let mut sources: Vec<String> = fault.sources.iter().map(NodeId::to_string).collect();
+    sources.extend(fault.settles_dispute.then(|| SETTLES.to_owned()));
     durable_file::write(&data_dir.join(NOTE), format!("{}\n{}", fault.detail, sources.join(" ")).as_bytes())
 }
 
@@ -71,7 +74,8 @@ pub(crate) fn noted(data_dir: &Path) -> Result<Option<Fault>, StartError> {
         Err(error) => return Err(StartError::Config(format!("{}: {error}", note.display()))),
     };
     let (detail, sources) = text.split_once('\n').unwrap_or((&text, ""));
-    Ok(Some(Fault::diverged(detail.to_owned(), sources.split_whitespace().flat_map(str::parse).collect())))
+    let fault = Fault::diverged(detail.to_owned(), sources.split_whitespace().flat_map(str::parse).collect());
+    Ok(Some(Fault { settles_dispute: sources.ends_with(SETTLES), ..fault }))
 }
 
 /// Removes the record, once the storage is rebuilt.
@@ -88,9 +92,9 @@ mod tests {
 
     const OWN: &[(u64, Option<u64>)] = &[(3, Some(30)), (7, Some(70)), (9, None)];
 
-    fn judged(voters: usize, answers: &[(NodeId, [Option<u64>; 3])]) -> Verdict {
+    fn judged(voters: NodeId, answers: &[(NodeId, [Option<u64>; 3])]) -> Verdict {
         let answers = answers.iter().map(|(node, answer)| (*node, answer.to_vec())).collect();
-        judge(OWN, &answers, voters)
+        judge(OWN, &answers, &Witnesses::except(voters, &[]))
     }
 
     #[test]
@@ -120,10 +124,29 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_completes_no_majority() {
+        let answers = (2..=5).map(|node| (node, vec![Some(31)])).collect();
+        let judged = |copies| judge(OWN, &answers, &Witnesses::except(5, copies));
+        assert!(matches!(judged(&[1, 2]), Verdict::Outvoted { .. }));
+        assert!(matches!(judged(&[2, 3]), Verdict::Disputed { .. }));
+    }
+
+    #[test]
+    fn a_fault_is_read_as_it_was_recorded() -> Result<(), Box<dyn std::error::Error>> {
+        let dir = tempfile::tempdir()?;
+        for settles_dispute in [false, true] {
+            let fault = Fault { settles_dispute, ..Fault::diverged("why".to_owned(), vec![2, 3]) };
+            note(dir.path(), &fault)?;
+            assert_eq!(noted(dir.path())?, Some(fault));
+        }
+        Ok(())
+    }
+
+    #[test]
     fn unknown_digests_are_not_compared() {
         assert_eq!(judged(3, &[]), Verdict::Equal);
         assert_eq!(judged(3, &[(2, [None, None, Some(1)]), (3, [Some(30), None, Some(1)])]), Verdict::Equal);
         let short = BTreeMap::from([(2, vec![Some(30)]), (3, Vec::new())]);
-        assert_eq!(judge(OWN, &short, 3), Verdict::Equal);
+        assert_eq!(judge(OWN, &short, &Witnesses::except(3, &[])), Verdict::Equal);
     }
 }

@@ -15,7 +15,7 @@ use crate::integrity::evidence;
 use crate::integrity::fetch::{self, Wanted};
 use crate::integrity::quarantine::Fault;
 use crate::network::pool::Pool;
-use crate::state_machine::{SnapshotStore, files};
+use crate::state_machine::SnapshotStore;
 use crate::types::LogId;
 
 impl SnapshotStore {
@@ -55,8 +55,9 @@ impl SnapshotStore {
         // openraft must not find a snapshot that is ahead of what it knows to be committed.
         self.until_applied(mark.applied).await;
         let (turn, machine) = (shared.turn.lock().await, Arc::clone(&self.shared));
-        let published = host::blocking_io(move || machine.files.publish(&files::meta(&mark), file)).await;
-        published.map_err(StorageError::io("keep a snapshot"))?;
+        let fetched_index = mark.applied.map_or(0, |applied| applied.index);
+        let published = host::blocking_io(move || machine.files.publish_copy(&mark, file)).await;
+        let copy = published.map_err(StorageError::io("keep a snapshot"))?;
         drop(turn);
         failpoint::reached("repair-fetched");
         let (mut replay, mut last_lag) = (Replay::begin(shared).await?, u64::MAX);
@@ -72,6 +73,9 @@ impl SnapshotStore {
             if turn.is_some() && replay.applied() == self.applied() {
                 shared.restored.store(0, Ordering::Release);
                 replay.finish();
+                if is_chosen && fault.settles_dispute {
+                    self.confirm_copy(copy, fetched_index).await;
+                }
                 return Ok(shared.quarantine.lift(fault));
             }
         }

@@ -19,7 +19,7 @@ use crate::network::peers::Peers;
 use crate::node::enrollment::EnrollmentKind;
 use crate::node::error::StartError;
 use crate::node::opening::{self, index_after};
-use crate::state_machine::files::{self, Files};
+use crate::state_machine::files::Files;
 use crate::state_machine::{self, attempts};
 use crate::types::{LogId, NodeId};
 
@@ -69,7 +69,7 @@ pub(crate) async fn snapshot(
     let (wanted, mut failures) = (Wanted { index: base.map_or(0, |base| base.index), is_chosen: false }, 0);
     loop {
         match fetch::from_any(&others, wanted, &files, cluster_id.as_bytes()).await {
-            Ok((mark, file)) => return files.publish(&files::meta(&mark), file).map_err(failed(&directory)),
+            Ok((mark, file)) => return files.publish_copy(&mark, file).map(drop).map_err(failed(&directory)),
             Err(error) => tracing::warn!(error, %cause, "this node waits for a snapshot from a peer"),
         }
         failures += 1;

@@ -11,8 +11,8 @@ use crate::election::leadership::STATUS_TIMEOUT;
 use crate::health::alarms::Kind;
 use crate::host::blocking_io;
 use crate::integrity::content::Participant;
-use crate::integrity::effects::Query;
 use crate::integrity::quarantine::Fault;
+use crate::integrity::witnesses::Standing;
 use crate::integrity::{Request, ask};
 use crate::membership::change::ChangeError;
 use crate::node::member::replica::Replica;
@@ -25,6 +25,8 @@ const RELAPSE: Duration = Duration::from_secs(10);
 const MAX_BACKOFF_STEPS: u32 = 3;
 /// A leader without a successor begins its repair after this time.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before a source that is deciding about its own rebuild is asked again.
+const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 pub(crate) struct Repair {
     pub(crate) replica: Arc<Replica>,
@@ -33,15 +35,10 @@ pub(crate) struct Repair {
 }
 
 impl Repair {
-    /// Takes the storage out of service, also across a restart, until it has the content of one of `sources`.
-    pub(crate) async fn diverged(&self, detail: String, sources: Vec<NodeId>) {
-        let (fault, data_dir) =
-            (Fault::diverged(detail, sources), self.replica.config.load().node.data_dir.clone());
-        let noted = fault.clone();
-        if let Err(error) = blocking_io(move || divergence::note(&data_dir, &noted)).await {
-            tracing::error!(%error, "cannot record that this node has diverged");
-        }
-        self.replica.quarantine.enter(fault);
+    /// Starts a rebuild from the majority that has outvoted this node. Returns false if none of them can be the source.
+    pub(crate) async fn outvoted(&self, detail: String, by: Vec<NodeId>) -> bool {
+        let _deciding = self.replica.quarantine.begin_deciding().await;
+        self.replica.quarantine.is_suspended() || self.begin(Fault::diverged(detail, by)).await
     }
 
     /// Starts the rebuild that an operator has asked for.
@@ -50,13 +47,46 @@ impl Repair {
             return Err(ChangeError::Refused("the source must be another member".to_owned()));
         }
         self.replica.leadership.place(source).ok_or(ChangeError::NoSuchNode)?;
-        let probe = Request::Effects(adapter::effect_hash::SCHEME.to_owned(), Query::Commands(0));
-        if ask::<Vec<u16>>(&self.replica.leadership, [source], &probe, STATUS_TIMEOUT).await.is_empty() {
-            let reason = format!("node {source} is down, runs another release, or is being rebuilt itself");
-            return Err(ChangeError::Refused(reason));
+        let _deciding = self.replica.quarantine.begin_deciding().await;
+        let fault =
+            Fault::diverged(format!("an operator has chosen the content of node {source}"), vec![source]);
+        if self.begin(Fault { settles_dispute: self.replica.quarantine.is_in_dispute(), ..fault }).await {
+            return Ok(());
         }
-        self.diverged(format!("an operator has chosen the content of node {source}"), vec![source]).await;
-        Ok(())
+        let reason = format!("node {source} is down, runs another release, or is being rebuilt itself");
+        Err(ChangeError::Refused(reason))
+    }
+
+    /// Takes the storage out of service, also across a restart, until it has the content of one of the fault's sources.
+    /// Returns false, and does nothing, if none is available.
+    ///
+    /// The caller has stopped being a source before this asks. So rebuilds cannot wait for each other in a cycle: the
+    /// last of its members to stop would have found no source.
+    async fn begin(&self, fault: Fault) -> bool {
+        if !self.has_source(&fault.sources).await {
+            return false;
+        }
+        let (noted, data_dir) = (fault.clone(), self.replica.config.load().node.data_dir.clone());
+        if let Err(error) = blocking_io(move || divergence::note(&data_dir, &noted)).await {
+            tracing::error!(%error, "cannot record that this node has diverged");
+        }
+        self.replica.quarantine.enter(fault);
+        true
+    }
+
+    /// Waits only for the decisions of higher ids, so that a cycle is refused in part and not as a whole.
+    async fn has_source(&self, sources: &[NodeId]) -> bool {
+        let Replica { id, leadership, .. } = &*self.replica;
+        let deadline = Instant::now() + 2 * STATUS_TIMEOUT;
+        loop {
+            let answers =
+                ask::<Standing>(leadership, sources.to_vec(), &Request::Standing, STATUS_TIMEOUT).await;
+            let is_available = answers.values().any(|standing| standing.can_be_source);
+            if is_available || answers.keys().all(|source| source < id) || Instant::now() >= deadline {
+                return is_available;
+            }
+            sleep(ASK_AGAIN).await;
+        }
     }
 
     pub(crate) async fn run(self: Arc<Self>) {

@@ -56,6 +56,13 @@ impl Digests {
         self.spans().clear();
     }
 
+    /// Forgets the digests before `index`, which no longer say anything about the content.
+    pub(crate) fn forget_before(&self, index: u64) {
+        let mut spans = self.spans();
+        spans.retain(|span| span.last >= index);
+        spans.iter_mut().for_each(|span| span.first = span.first.max(index));
+    }
+
     /// Whether the current digest is known. It is unknown at startup, after the content was replaced, and if the
     /// storage could not provide it.
     pub(crate) fn is_known(&self) -> bool {
@@ -111,6 +118,8 @@ mod tests {
         let known = (4..=22).filter_map(|index| Some((index, digests.behind(index)?)));
         let expected = [(5, 50), (6, 50), (7, 50), (8, 50), (9, 50), (12, 120), (21, 210)];
         assert_eq!(known.collect::<Vec<_>>(), expected);
+        digests.forget_before(9);
+        assert_eq!([8, 9, 12].map(|index| digests.behind(index)), [None, Some(50), Some(120)]);
         digests.forget();
         assert_eq!(digests.behind(21), None);
     }

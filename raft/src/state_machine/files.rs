@@ -20,6 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use openraft::SnapshotMeta;
 
 use super::applied_metadata::AppliedMetadata;
+use crate::integrity::provenance::{Provenance, Receipt};
 use crate::types::{NodeId, Peer, SnapshotFile};
 use adapter::durable_file;
 
@@ -39,6 +40,7 @@ pub(crate) struct Files {
     received: AtomicU64,
     /// The newest snapshot, and where it is.
     current: Mutex<Option<(Meta, PathBuf)>>,
+    pub(crate) provenance: Provenance,
 }
 
 /// The disk space that a snapshot takes.
@@ -107,7 +109,8 @@ impl Files {
                 std::fs::remove_dir_all(retire(path)?.path.as_path())?;
             }
         }
-        Ok(Self { directory, received: AtomicU64::new(0), current: Mutex::new(current) })
+        let provenance = Provenance::beside(&directory)?;
+        Ok(Self { directory, provenance, received: AtomicU64::new(0), current: Mutex::new(current) })
     }
 
     /// The newest snapshot.
@@ -135,6 +138,12 @@ impl Files {
         let number = self.received.fetch_add(1, Ordering::Relaxed);
         let path = self.directory.join(format!("{}-{number}", meta.snapshot_id));
         SnapshotFile { path: durable_file::unfinished(&path), temporary: true }
+    }
+
+    /// [Publishes](Self::publish) a snapshot that has come from a peer.
+    pub(crate) fn publish_copy(&self, mark: &AppliedMetadata, file: SnapshotFile) -> io::Result<Receipt> {
+        let receipt = self.provenance.note_copy(mark.applied.map_or(0, |applied| applied.index))?;
+        self.publish(&meta(mark), file).map(|()| receipt)
     }
 
     /// Makes a synced file or checkpoint the newest snapshot and removes the previous one. A file older than the newest

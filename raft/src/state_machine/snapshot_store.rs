@@ -16,6 +16,7 @@ use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::machine::Machine;
 use super::{files, stream};
 use crate::host;
+use crate::integrity::provenance::Receipt;
 use crate::types::SnapshotFile;
 
 /// Why a received snapshot cannot be stored.
@@ -93,6 +94,18 @@ impl SnapshotStore {
         newest.map(|(_, file)| stream::open(&file.path, &self.shared.cluster_id)).transpose()
     }
 
+    /// The snapshot of a peer that the content comes from, until it is confirmed.
+    pub(crate) fn unconfirmed_copy(&self) -> Option<Receipt> {
+        self.shared.files.provenance.unconfirmed()
+    }
+
+    /// Records that the content at `index` was right.
+    pub(crate) async fn confirm_copy(&self, copy: Receipt, index: u64) {
+        let shared = Arc::clone(&self.shared);
+        // An interruption leaves the copy unconfirmed.
+        let _ = host::spawn_blocking(move || shared.files.provenance.confirm(copy, index)).await;
+    }
+
     /// Measures the newest snapshot. Blocking.
     pub(crate) fn footprint(&self) -> Footprint {
         let applied = self.shared.progress.borrow().applied;
@@ -117,7 +130,7 @@ impl SnapshotStore {
             if newest >= mark.applied {
                 return Ok(file);
             }
-            shared.files.publish(&files::meta(&mark), *file)?;
+            shared.files.publish_copy(&mark, *file)?;
             let kept = shared.files.newest().map(|(_, kept)| Box::new(kept));
             kept.ok_or_else(|| std::io::Error::other("it is missing").into())
         })

@@ -9,7 +9,8 @@
 //! | the stored digest of what scripts have written, which earlier releases also compare | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
-//! Without such a majority it raises an alarm, and keeps serving.
+//! Only [witnesses](crate::integrity::witnesses) count for that majority. Without one, the member raises an alarm and
+//! keeps serving.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -28,7 +29,9 @@ use crate::health::alarms::{Alarms, Kind};
 use crate::host;
 use crate::integrity::content::Participant;
 use crate::integrity::effects::{self, EffectLog, Query};
+use crate::integrity::witnesses::{Standing, Witnesses};
 use crate::integrity::{Request, ask};
+use crate::network::proxies::Proxies;
 use crate::network::{path, wire};
 use crate::node::error::StartError;
 use crate::repair::divergence::{Answers, Verdict, judge};
@@ -57,6 +60,7 @@ pub(super) struct Comparison {
     pub(super) effects: Arc<EffectLog>,
     pub(super) participant: Arc<Participant>,
     pub(super) repair: Arc<Repair>,
+    pub(super) proxies: Arc<Proxies>,
 }
 
 /// A difference between this member and others.
@@ -80,6 +84,13 @@ impl Finding {
     }
 }
 
+/// What a completed pass means for a copy.
+struct Pass {
+    /// No content was read before this log index.
+    index: u64,
+    confirms: bool,
+}
+
 impl Comparison {
     /// Compares periodically. Returns when the member is refused.
     pub(super) async fn run(self) {
@@ -88,10 +99,14 @@ impl Comparison {
         differing.set(0);
         metrics::gauge!(LAST_PASS).set(0);
         let (mut content, mut known_epoch) = (None, quarantine.epoch());
+        let mut compared_copy = None;
         loop {
             let interval = self.replica.config.load().raft.health_interval;
             sleep(interval.min(MAX_INTERVAL)).await;
             self.storage.listeners().hash_effects(self.replica.config.load().raft.compare_effects);
+            // Read before the result, which says nothing about a later copy.
+            let copy = self.repair.keeper.unconfirmed_copy();
+            let pass = self.take_pass(&mut content).await;
             let (scripts, entries) = self.compare_digests().await;
             let entries = Finding::of(entries, |index, others| {
                 format!("up to index {index}, nodes {others:?} have applied different entries")
@@ -102,7 +117,6 @@ impl Comparison {
             let scripts = Finding::of(scripts, |index, others| {
                 format!("up to index {index}, scripts wrote different data on nodes {others:?}")
             });
-            self.take_pass(&mut content);
             let effects = if quarantine.is_active() { None } else { self.compare_effects().await };
             if quarantine.is_active() || quarantine.epoch() != known_epoch {
                 (content, known_epoch) = (None, quarantine.epoch());
@@ -113,38 +127,68 @@ impl Comparison {
             let recent = [effects, scripts].into_iter().flatten().min_by_key(|finding| !finding.is_outvoted);
             let finding = entries.or_else(|| content.clone()).or(recent);
             differing.set(finding.as_ref().map_or(0, |finding| finding.others.len()) as f64);
+            match (copy, pass) {
+                (Some(copy), Some(Pass { index, confirms })) if index >= copy.index => {
+                    compared_copy = Some(copy);
+                    if confirms && finding.is_none() {
+                        self.repair.keeper.confirm_copy(copy, index).await;
+                    }
+                }
+                (Some(_), _) if copy != compared_copy => self.participant.hurry(),
+                _ => {}
+            }
             self.act_on(finding).await;
+            // If no rebuild has begun, that majority is gone, and its members may be copies when they return.
+            if let Some(content) = &mut content {
+                content.is_outvoted = false;
+            }
         }
     }
 
     async fn act_on(&self, finding: Option<Finding>) {
-        match finding {
-            None => self.alarms.clear(Kind::Diverged),
-            Some(Finding { detail, others, is_outvoted: true }) => {
-                tracing::error!(detail, "this node has diverged from the other members, and is rebuilt");
-                self.repair.diverged(detail, others).await;
-            }
-            Some(Finding { detail, .. }) => {
-                if !self.alarms.is_raised(Kind::Diverged) {
-                    tracing::warn!(detail, "replicas differ, and no majority agrees on either result");
-                }
-                self.alarms.raise(Kind::Diverged, detail);
-                self.participant.hurry();
-            }
+        let Some(Finding { detail, others, is_outvoted }) = finding else {
+            return self.alarms.clear(Kind::Diverged);
+        };
+        if is_outvoted && self.repair.outvoted(detail.clone(), others).await {
+            tracing::error!(detail, "this node has diverged from the other members, and is rebuilt");
+            return;
         }
+        if !self.alarms.is_raised(Kind::Diverged) {
+            tracing::warn!(detail, "replicas differ, and no majority agrees on either result");
+        }
+        self.alarms.raise(Kind::Diverged, detail);
+        self.participant.hurry();
+    }
+
+    /// Asks which of `members` are witnesses. This must follow their evidence, which a copy may have preceded.
+    async fn witnesses(&self, mut members: Vec<NodeId>) -> Witnesses {
+        let Replica { id, leadership, .. } = &*self.replica;
+        members.retain(|member| member != id);
+        let mut answers = ask::<Standing>(leadership, members, &Request::Standing, REPLY_TIMEOUT).await;
+        answers.retain(|_, standing| standing.is_witness);
+        let own = self.repair.keeper.unconfirmed_copy().is_none().then_some(*id);
+        Witnesses { voters: leadership.voters(), known: answers.into_keys().chain(own).collect() }
     }
 
     /// Replaces the finding about all content, if a pass has ended.
-    fn take_pass(&self, content: &mut Option<Finding>) {
-        let Some(tally) = self.participant.take_result() else { return };
+    async fn take_pass(&self, content: &mut Option<Finding>) -> Option<Pass> {
+        let tally = self.participant.take_result()?;
         metrics::gauge!(LAST_PASS).set(host::unix_time().as_secs_f64());
-        let verdict = tally.judge(self.replica.id, &self.replica.leadership.voters());
-        *content = Finding::of(verdict, |_, others| {
+        let witnesses = self.witnesses(tally.members()).await;
+        *content = Finding::of(tally.judge(self.replica.id, &witnesses), |_, others| {
             format!("nodes {others:?} have different content; {}", tally.describe())
         });
-        if content.is_none() {
+        let are_new = self.proxies.set_differing_keys(&tally.named);
+        if let Some(finding) = content {
+            if are_new || finding.is_outvoted {
+                let detail = format!("{}: {}", finding.detail, tally.named.join(", "));
+                tracing::warn!(detail, "the comparison of all content has found differences");
+            }
+        } else {
             self.effects.forget_upto(tally.index);
+            self.digests.forget_before(tally.index);
         }
+        Some(Pass { index: tally.index, confirms: tally.confirms(self.replica.id, &witnesses) })
     }
 
     async fn compare_effects(&self) -> Option<Finding> {
@@ -159,7 +203,7 @@ impl Comparison {
         }
         let mut all = self.query(others, Query::Hashes(range.clone())).await;
         all.insert(id, self.effects.hashes(range));
-        let verdict = effects::judge(id, &all, &voters);
+        let verdict = effects::judge(id, &all, &self.witnesses(all.keys().copied().collect()).await);
         let (Verdict::Disputed { index, with: others } | Verdict::Outvoted { index, by: others }) = &verdict
         else {
             return None;
@@ -205,6 +249,11 @@ impl Comparison {
         // Looked up only now: a snapshot may have replaced the content meanwhile.
         let own: Vec<_> = indices.into_iter().map(|index| (index, self.digests.behind(index))).collect();
         let applied: Vec<_> = entries.into_iter().map(|index| (index, self.history.after(index))).collect();
-        (judge(&own, &answers, voters.len()), judge(&applied, &hashes, voters.len()))
+        let verdicts = |witnesses| (judge(&own, &answers, &witnesses), judge(&applied, &hashes, &witnesses));
+        // Equal replicas need no further request.
+        match verdicts(self.witnesses(Vec::new()).await) {
+            equal @ (Verdict::Equal, Verdict::Equal) => equal,
+            _ => verdicts(self.witnesses(answers.keys().copied().collect()).await),
+        }
     }
 }

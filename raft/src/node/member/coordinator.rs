@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use adapter::CommandBuffer;
+use adapter::command::derived_keys;
 use adapter::snapshot::{KeyDigest, SliceStart};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
@@ -20,6 +21,7 @@ use crate::network::wire;
 use crate::proposer::Proposer;
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
+use crate::version::WITH_SHARED_STATE;
 
 /// How often a member checks whether a pass is due. Each waits this much longer than the member before it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -49,7 +51,10 @@ impl Coordinator {
             }
             members.push(self.replica.id);
             let pass = host::random();
-            let tally = self.compare(pass, &members).await;
+            let mut tally = self.compare(pass, &members, 0).await;
+            if let Some(index) = self.reset_derived_keys(tally.as_ref()).await {
+                tally = self.compare(pass, &members, index).await;
+            }
             let compared = tally.as_ref().map(Tally::members).unwrap_or_default();
             members.retain(|member| !compared.contains(member));
             self.step::<()>(pass, &compared, Step::End(tally)).await;
@@ -57,16 +62,26 @@ impl Coordinator {
         }
     }
 
-    /// Compares all slices. Returns `None` if another pass is running or there is no majority.
-    async fn compare(&self, pass: u64, members: &[NodeId]) -> Option<Tally> {
+    /// Makes the [derived keys](derived_keys) equal if nothing else differs. Returns the index of that entry.
+    async fn reset_derived_keys(&self, tally: Option<&Tally>) -> Option<u64> {
+        let keys =
+            tally?.only_derived_keys().filter(|_| self.replica.cluster_version() >= WITH_SHARED_STATE)?;
+        tracing::info!("the replicas differ only in derived internal keys, which are reset");
+        let reset = derived_keys::reset(keys, self.replica.adapter.applied().now_ms);
+        Some(self.proposer.propose(reset).await.ok()?.index)
+    }
+
+    /// Compares all slices, at `min_index` or later. Returns `None` if another pass is running or there is no majority.
+    async fn compare(&self, pass: u64, members: &[NodeId], min_index: u64) -> Option<Tally> {
         let joined: BTreeMap<NodeId, bool> = self.step(pass, members, Step::Begin).await;
-        let mut tally = Tally::new(joined.keys().copied().collect(), self.replica.applied()?.index);
+        let mut tally =
+            Tally::new(joined.keys().copied().collect(), self.replica.applied()?.index.max(min_index));
         if joined.values().any(|has_joined| !has_joined) || !self.has_majority(&tally) {
             return None;
         }
         let mut from = SliceStart::default();
         loop {
-            let members = self.schedule(pass, tally.members(), from).await?;
+            let members = self.schedule(pass, &tally, from).await?;
             let began = Instant::now();
             let summaries = self.summaries(pass, members).await;
             let resumes = Instant::now() + began.elapsed() * REST;
@@ -95,8 +110,8 @@ impl Coordinator {
     }
 
     /// Schedules a slice at an index that no member has applied past. Returns the members that will read it.
-    async fn schedule(&self, pass: u64, mut members: Vec<NodeId>, from: SliceStart) -> Option<Vec<NodeId>> {
-        let mut passed = 0;
+    async fn schedule(&self, pass: u64, tally: &Tally, from: SliceStart) -> Option<Vec<NodeId>> {
+        let (mut members, mut passed) = (tally.members(), tally.index);
         for margin in MARGINS {
             let index = self.replica.log.last_log_id()?.index.max(passed) + margin;
             let answers: BTreeMap<NodeId, Option<u64>> =

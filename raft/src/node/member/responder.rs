@@ -15,6 +15,7 @@ use crate::integrity::content::Participant;
 use crate::integrity::effects::EffectLog;
 use crate::integrity::fetch::{self, Wanted};
 use crate::integrity::guarded::{Forwarded, Guarded};
+use crate::integrity::witnesses::Standing;
 use crate::network::body::Outgoing;
 use crate::network::wire;
 use crate::node::reads::Reads;
@@ -43,6 +44,11 @@ impl Responder {
             Request::Content(pass, step) => {
                 Ok(self.participant.answer(pass, step).await.ok_or("it has left the comparison")?.into())
             }
+            Request::Standing => {
+                let is_witness = self.keeper.unconfirmed_copy().is_none();
+                let can_be_source = self.replica.quarantine.can_be_source();
+                Ok(wire::encode(&Standing { is_witness, can_be_source }).into())
+            }
             Request::Read(reads) => self.read(reads).await,
             Request::Fetch(wanted) => self.snapshot(wanted).await,
             Request::Prefetch { index, commands, count, now_ms } => {
@@ -64,7 +70,7 @@ impl Responder {
     }
 
     async fn snapshot(&self, Wanted { index, is_chosen }: Wanted) -> Result<Outgoing, String> {
-        // A copy would make its content a majority.
+        // Content that may be wrong must not replace another.
         if !is_chosen && self.alarms.is_raised(Kind::Diverged) {
             return Err("its content is disputed".to_owned());
         }

@@ -433,6 +433,7 @@ impl Member {
             effects: Arc::clone(&self.responder.effects),
             participant: Arc::clone(&self.responder.participant),
             repair: Arc::clone(&self.repair),
+            proxies: Arc::clone(&self.proxies),
         };
         let coordinator = Coordinator {
             replica: Arc::clone(&self.replica),

@@ -1,5 +1,8 @@
 //! Replicas that differ are found and repaired. Differences are planted in the storage of a stopped node.
 
+mod copies;
+mod disputes;
+
 use std::fs::{self, File};
 use std::time::Duration;
 
@@ -79,6 +82,11 @@ fn evidence(cluster: &Cluster, index: usize) -> Vec<File> {
     let files = fs::read_dir(data_dir(cluster, index)).unwrap().map(Result::unwrap);
     let kept = files.filter(|file| file.file_name().to_string_lossy().starts_with("diverged-"));
     kept.map(|file| File::open(file.path()).unwrap()).collect()
+}
+
+fn wait_for_pass(cluster: &Cluster, index: usize) {
+    let before = metric(cluster, index, LAST_PASS);
+    wait_for("a pass", || metric(cluster, index, LAST_PASS) > before);
 }
 
 fn assert_converged(cluster: &Cluster) {
