@@ -303,8 +303,9 @@ fn check_http(house: &Fixture, address: &str, who: UserKind, way: Transport) {
         let stream = house.connect(port, who, way).stream;
         let answer = http::call_over(stream, address, (method, path), headers, body).unwrap();
         let expected = match who {
-            _ if method == "GET" => 200,
+            _ if method == "GET" && command.is_empty() => 200,
             UserKind::Nobody => 401,
+            who if method == "GET" && who.may_call(command) => 200,
             who if path == "/ui/commands" || who.may_call(command) => 400,
             _ => 403,
         };
