@@ -131,6 +131,9 @@ impl MapAdapter {
         let mut writer = lock(&self.writer);
         let mut txn = writer.begin()?;
         txn.events = self.listeners.begin();
+        txn.spill_to = Some((&*self.map, txn.catalog.last_id + 1));
+        // Spilled rows are orphans unless the run is committed.
+        writer.has_orphans = true;
         let mut replies = Vec::with_capacity(run.batches.len());
         let mut position = &run.position;
         for batch in &run.batches {
@@ -144,6 +147,7 @@ impl MapAdapter {
         }
         let (mut events, written) = (std::mem::take(&mut txn.events), txn.rows.changes.len());
         self.commit(&mut writer, txn, position, self.sync_every_run)?;
+        writer.has_orphans = false;
         self.listeners.deliver_effects(&mut events, position.index);
         self.listeners.deliver(&events);
         writer.sweep(written);
@@ -158,7 +162,7 @@ impl MapAdapter {
         let replaced = 1..txn.catalog.last_id + 1;
         txn.catalog.databases.clear();
         txn.catalog.now_ms = applied.now_ms;
-        txn.spill_to = Some(&*self.map);
+        txn.spill_to = Some((&*self.map, SYSTEM));
         writer.has_orphans = true;
         load_into(&mut txn, &mut reader)?;
         txn.discard(replaced)?;

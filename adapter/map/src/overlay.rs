@@ -1,16 +1,17 @@
 //! Uncommitted changes on top of a view of the map, with one savepoint.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use adapter_api::byte_map::{Changes, Direction, Flow, MapView};
+use adapter_api::byte_map::{ByteMap, Changes, Direction, Flow, MapView};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use crate::Result;
-use crate::schema::decode;
+use crate::schema::{SYSTEM, decode};
 
-/// A row's key, and its entry in the changes before a write.
-type Undo = (Vec<u8>, Option<Option<Bytes>>);
+/// For each row, its entry in the changes before its first write.
+type Undo = BTreeMap<Vec<u8>, Option<Option<Bytes>>>;
 
 /// Receives the key and the value of each row of a scan.
 type RowVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Result<Flow> + 'v;
@@ -18,10 +19,10 @@ type RowVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Result<Flow> + 'v;
 pub(crate) struct Overlay {
     view: Box<dyn MapView>,
     pub(crate) changes: Changes,
-    /// The size of all writes so far, overwritten ones included.
+    /// The size of the writes since the last spill, overwritten ones included.
     pub(crate) written_bytes: usize,
     /// The writes since the savepoint, if there is one.
-    undo_log: Option<Vec<Undo>>,
+    undo_log: Option<Undo>,
 }
 
 impl Overlay {
@@ -41,7 +42,7 @@ impl Overlay {
     pub(crate) fn set(&mut self, row: Vec<u8>, value: Option<Bytes>) {
         self.written_bytes += row.len() + value.as_ref().map_or(0, Bytes::len);
         match &mut self.undo_log {
-            Some(log) => log.push((row.clone(), self.changes.insert(row, value))),
+            Some(log) => _ = log.entry(row.clone()).or_insert(self.changes.insert(row, value)),
             None => drop(self.changes.insert(row, value)),
         }
     }
@@ -104,8 +105,25 @@ impl Overlay {
         Ok(self.keys(vec![0]..vec![u8::MAX; 8], Direction::Forward, 1)?.is_empty())
     }
 
+    /// Writes the rows of the owners from `first` on to the map. A rollback no longer covers them. Returns whether there
+    /// were any.
+    pub(crate) fn spill(&mut self, map: &dyn ByteMap, first: u64) -> Result<bool> {
+        let start = first.to_be_bytes();
+        let spilled = self.changes.split_off(&start[..]);
+        self.written_bytes = 0;
+        if spilled.is_empty() {
+            return Ok(false);
+        }
+        map.write(&spilled, first == SYSTEM)?;
+        self.view = map.view()?;
+        if let Some(log) = &mut self.undo_log {
+            log.split_off(&start[..]);
+        }
+        Ok(true)
+    }
+
     pub(crate) fn set_savepoint(&mut self) {
-        self.undo_log = Some(Vec::new());
+        self.undo_log = Some(Undo::new());
     }
 
     pub(crate) fn release_savepoint(&mut self) {
@@ -113,7 +131,7 @@ impl Overlay {
     }
 
     pub(crate) fn roll_back(&mut self) {
-        for (row, before) in self.undo_log.take().into_iter().flatten().rev() {
+        for (row, before) in self.undo_log.take().into_iter().flatten() {
             match before {
                 Some(value) => self.changes.insert(row, value),
                 None => self.changes.remove(&row),

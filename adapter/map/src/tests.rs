@@ -7,8 +7,10 @@ use std::io::Cursor;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
+use adapter_api::batch::Scope;
 use adapter_api::byte_map::{ByteMap, Bytes, Changes, Direction, EntryVisitor, MapView};
 use adapter_api::snapshot::Origin;
+use adapter_api::usage::{DISK_EXCEEDED, Usage};
 use adapter_api::{Adapter, Batch, CommandBuffer, OpenContext, OpenError, Position, Reply, Run};
 use adapter_memory::MemoryAdapter;
 
@@ -183,5 +185,28 @@ fn a_newer_format_and_foreign_data_are_refused() {
     {
         let refused = open(Rows(Arc::new([(row, encode(&(FORMAT + 1)).unwrap())].into()))).err().unwrap();
         assert!(refused.to_string().contains(error), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn spilled_rows_are_invisible_after_a_crash_and_swept_after_a_rollback() {
+    let (map, storage) = open(Rows::default()).unwrap();
+    apply(&storage, &format!("RPUSH l {}", "e".repeat(SPILL_BYTES))).await;
+    let (digest, rows, batches) =
+        (storage.digest().await.unwrap().1, map.live_rows(), map.0.lock().unwrap().len());
+    let mut commands = CommandBuffer::default();
+    let script = b"redis.call('MOVE','l',1) redis.call('SELECT',1) for i=1,9 do redis.call('COPY','l',i) end";
+    commands.push_in(Some(0), &[b"EVAL", script, b"0"]);
+    let commands = commands.in_scope(Scope::new(Usage::new(u64::MAX, u64::MAX, 3 * SPILL_BYTES as u64)));
+    let run =
+        Run { batches: vec![Batch::new(1, 0, [&commands]).at_version(7)], position: Position::default() };
+    assert_eq!(storage.apply(run).await.unwrap(), [[Reply::error(DISK_EXCEEDED)]]);
+    apply(&storage, "SCRIPT FLUSH").await;
+    let states = map.0.lock().unwrap().clone();
+    assert!(states[batches].0.values().filter(|value| value.len() >= SPILL_BYTES).count() > 1);
+    for state in [&states[batches], states.last().unwrap()] {
+        let (map, storage) = open(state.clone()).unwrap();
+        apply(&storage, "RPUSH new e,DEL new").await;
+        assert_eq!((storage.digest().await.unwrap().1, map.live_rows()), (digest, rows));
     }
 }

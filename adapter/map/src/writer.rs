@@ -28,7 +28,7 @@ impl Writer {
         Self { map, synced: Instant::now(), has_garbage: true, has_orphans: true }
     }
 
-    /// Begins a transaction. First deletes the rows of an unfinished install, because new values will get their ids.
+    /// Begins a transaction. First deletes the rows of an unfinished install or run, because new values will get their ids.
     pub(crate) fn begin<'m>(&mut self) -> Result<MapKeyspace<'m>> {
         loop {
             let keyspace = MapKeyspace::of(&*self.map)?;

@@ -185,3 +185,11 @@ async fn a_run_ends_early_once_its_effects_are_large() {
         assert_eq!(all.engine.applied().position, position(1 + batches as u64));
     }
 }
+
+#[tokio::test]
+async fn a_small_change_is_charged_for_the_record_that_it_rewrites() {
+    let each = |count, call| format!("EVAL for~i=1,{count}~do~redis.call('HSET',i,{call})end 0");
+    let all = Replicas::with(&each(400, "'f',('v'):rep(7000)")).await;
+    assert_eq!(all.run(&each(400, "1,1"), SMALL).await, [Reply::error(MEMORY_EXCEEDED)]);
+    assert_eq!(all.run(&each(300, "1,1"), SMALL).await, [Reply::Null]);
+}

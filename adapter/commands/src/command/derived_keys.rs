@@ -6,12 +6,13 @@
 use adapter_api::batch::CommandBuffer;
 use adapter_api::keyspace::SHARED_STATE;
 
+use super::meter::disk;
 use super::missing_keys::{COUNTERS, LAST_TOKEN, REGISTRY};
 use super::scripting::{clock, digest};
 
 /// Whether [`reset`] accepts this key.
 pub fn contains(database: u8, key: &[u8]) -> bool {
-    database == SHARED_STATE && [digest::KEY, clock::KEY, REGISTRY, COUNTERS].contains(&key)
+    database == SHARED_STATE && [digest::KEY, clock::KEY, REGISTRY, COUNTERS, disk::TOTAL].contains(&key)
 }
 
 /// The commands that make these derived keys equal on all replicas. They must share a log entry.

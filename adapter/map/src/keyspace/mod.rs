@@ -19,7 +19,7 @@ use crate::Result;
 use crate::overlay::Overlay;
 use crate::schema::{Catalog, Database, Record, SYSTEM, Table, encode, has_passed};
 
-/// A snapshot install writes its rows to the map whenever they reach this size.
+/// New rows are written to the map whenever the writes reach this size.
 pub(crate) const SPILL_BYTES: usize = 4 << 20;
 
 /// A consistent view of the map, and a transaction on it.
@@ -31,8 +31,10 @@ pub(crate) struct MapKeyspace<'m> {
     pub(crate) now_ms: u64,
     /// Whether the transaction has left rows for the sweeper.
     pub(crate) has_garbage: bool,
-    /// Set during a snapshot install, whose rows may be written before the catalog refers to them.
-    pub(crate) spill_to: Option<&'m dyn ByteMap>,
+    /// The map, and the first owner whose rows may be written before the commit, because no reader can find them.
+    pub(crate) spill_to: Option<(&'m dyn ByteMap, u64)>,
+    /// Whether the last spill was under a savepoint, and if so, whether any spill under it wrote rows.
+    spilled_under_savepoint: Option<bool>,
     catalog_at_savepoint: Option<Catalog>,
     replay: ReplayClock,
     revision: u64,
@@ -55,6 +57,7 @@ impl MapKeyspace<'_> {
             now_ms: 0,
             has_garbage: false,
             spill_to: None,
+            spilled_under_savepoint: None,
             catalog_at_savepoint: None,
             replay: ReplayClock::default(),
             revision: 0,
@@ -191,10 +194,19 @@ impl MapKeyspace<'_> {
             }
         }
         self.rows.set(Table::Keys.hashed(database.id, key), new.map(encode).transpose()?);
-        if let Some(map) = self.spill_to.filter(|_| self.rows.written_bytes >= SPILL_BYTES) {
-            map.write(&self.rows.changes, true)?;
-            self.rows = Overlay::new(map.view()?);
+        if self.rows.written_bytes >= SPILL_BYTES {
+            self.spill_rows()?;
         }
         Ok(old)
+    }
+
+    /// Spills the rows of new owners, except those that a rollback may have to restore.
+    fn spill_rows(&mut self) -> Result<()> {
+        let Some((map, first)) = self.spill_to else { return Ok(()) };
+        let after_savepoint = self.catalog_at_savepoint.as_ref().map(|catalog| catalog.last_id + 1);
+        let has_written = self.rows.spill(map, after_savepoint.unwrap_or(first))?;
+        self.spilled_under_savepoint =
+            after_savepoint.map(|_| has_written || self.spilled_under_savepoint == Some(true));
+        Ok(())
     }
 }

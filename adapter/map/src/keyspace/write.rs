@@ -58,8 +58,19 @@ impl KeyspaceMut for MapKeyspace<'_> {
         self.events.undo();
         self.rows.roll_back();
         if let Some(catalog) = self.catalog_at_savepoint.take() {
-            self.catalog = catalog;
+            let undone = std::mem::replace(&mut self.catalog, catalog);
+            if self.spilled_under_savepoint == Some(true) {
+                // Two more owners, because the sweeper would take a single one for a flushed database, and remove the
+                // values that were moved to it.
+                let first = std::mem::replace(&mut self.catalog.last_id, undone.last_id + 2) + 1;
+                // Encoding a number does not fail.
+                let _ = self.discard(first..self.catalog.last_id + 1);
+            }
         }
+    }
+
+    fn spill(&mut self) -> Outcome<()> {
+        Ok(self.spilled_under_savepoint.map_or(Ok(()), |_| self.spill_rows())?)
     }
 
     fn remove(&mut self, key: &[u8]) -> Outcome<bool> {

@@ -16,6 +16,8 @@ const UNTRACKED_BYTES: u64 = 256 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Written {
     total: u64,
+    /// The calls that have changed an existing hash, set or sorted set.
+    pub(super) collections: u64,
     /// The size that each large row has been charged for, by the hash of its name.
     rows: BTreeMap<u64, u64>,
     /// A database was flushed, after which a storage may be unable to spill.

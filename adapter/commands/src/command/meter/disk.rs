@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::command::{in_database, in_database_mut};
 
 /// The sorted set whose only score is the total.
-const TOTAL: &[u8] = b"large writes";
+pub(in crate::command) const TOTAL: &[u8] = b"large writes";
 /// A command may always write this much. The disk reserve covers it.
 const MIN_LIMIT: u64 = 1 << 20;
 /// A write is notable above `MIN_LIMIT` and one part in this many of its limit.

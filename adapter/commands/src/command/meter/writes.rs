@@ -30,25 +30,16 @@ const STORED_OVERHEAD: u64 = 16;
 const PAGE: u64 = 8 << 10;
 /// A new collection is spilled from this much memory on.
 const SPILLED_FROM: u64 = 256 << 10;
-/// A hash, set or sorted set of up to this many elements is rewritten as a whole.
-const MAX_PACKED: u64 = 512;
-/// The assumed size of each of its elements.
-const PACKED_ELEMENT: u64 = 64;
+/// A hash, set or sorted set of up to this many elements and a page is rewritten as a whole. So is one that keeps an order.
+const MAX_PACKED: u64 = 128;
+/// Measuring such a collection takes time, so the first ones of a script or transaction are free.
+const UNMEASURED_KEYS: u64 = 256;
+/// The size of a leaf of a larger sorted set, and the members that share one.
+const LEAF: (u64, u64) = (1024, 32);
 
 /// The memory of an uncommitted row. A commit copies it, so it costs more than a value that is read.
 const fn row(bytes: u64) -> u64 {
     ROW_OVERHEAD + bytes + bytes / 2
-}
-
-/// The bytes that any change of a key rewrites.
-fn record_bytes(meta: Meta) -> u64 {
-    match meta.kind {
-        Kind::String if meta.len <= PAGE => meta.len,
-        Kind::Hash | Kind::Set | Kind::SortedSet if meta.len <= MAX_PACKED => {
-            PAGE.min(meta.len * PACKED_ELEMENT)
-        }
-        _ => 0,
-    }
 }
 
 /// A key that is being written.
@@ -56,6 +47,8 @@ fn record_bytes(meta: Meta) -> u64 {
 pub(super) struct Target {
     /// The hash of its database and name.
     id: u64,
+    /// Its length before the call.
+    len: u64,
     /// The memory that its further rows take before they are spilled.
     unspilled: u64,
 }
@@ -81,6 +74,34 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         if self.is_prepaid.get() { Ok(()) } else { self.meter.keep(row(2 * key.len() as u64)) }
     }
 
+    /// The bytes that any change of a key rewrites.
+    fn record_bytes(&self, key: &[u8], id: u64, meta: &Meta) -> Outcome<u64> {
+        if !matches!(meta.kind, Kind::Hash | Kind::Set | Kind::SortedSet) {
+            return Ok(if meta.kind == Kind::String && meta.len <= PAGE { meta.len } else { 0 });
+        }
+        let mut written = self.meter.written.borrow_mut();
+        written.collections += 1;
+        if written.collections <= UNMEASURED_KEYS || written.charged(id) > 0 {
+            Ok(0)
+        } else if meta.kind != Kind::SortedSet && self.inner.order(key)? != Order::Hash {
+            self.inner.content_bytes(key, meta, u64::MAX)
+        } else if meta.len <= MAX_PACKED {
+            self.inner.content_bytes(key, meta, PAGE)
+        } else {
+            Ok(0)
+        }
+    }
+
+    /// Charges a member of a sorted set, and one of the leaves that the set had before the command.
+    fn put_scored(&mut self, key: &[u8], member: &[u8]) -> Outcome<()> {
+        self.put(key, Some(member), 2 * member.len())?;
+        let Some(Target { id, len, .. }) = self.target.filter(|target| target.len > MAX_PACKED) else {
+            return Ok(());
+        };
+        let leaf = || !id ^ (xxh3_64_with_seed(member, 0) % (len / LEAF.1));
+        self.meter.keep(row(self.growth(leaf, LEAF.0)) - ROW_OVERHEAD)
+    }
+
     /// Charges a change inside a key, and the key's record if another key was written last.
     fn touch(&mut self, key: &[u8]) -> Outcome<Target> {
         let id = self.id(key);
@@ -89,10 +110,15 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         }
         self.replace(key)?;
         let meta = self.inner.meta(key)?;
-        if !self.is_prepaid.get() {
-            self.meter.keep(row(self.growth(|| id, meta.map_or(0, record_bytes))) - ROW_OVERHEAD)?;
+        if let Some(meta) = meta.filter(|_| !self.is_prepaid.get()) {
+            let record = self.record_bytes(key, id, &meta)?;
+            self.meter.keep(row(self.growth(|| id, record)) - ROW_OVERHEAD)?;
         }
-        Ok(*self.target.insert(Target { id, unspilled: meta.map_or(self.spilled_from(), |_| u64::MAX) }))
+        Ok(*self.target.insert(Target {
+            id,
+            len: meta.map_or(0, |meta| meta.len),
+            unspilled: meta.map_or(self.spilled_from(), |_| u64::MAX),
+        }))
     }
 
     /// Charges a row of a key, and returns by how much it grows. Rows without a `name` never overwrite each other.
@@ -100,13 +126,13 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         if self.is_prepaid.get() {
             return Ok(0);
         }
-        let Target { id, unspilled } = self.touch(key)?;
+        let Target { id, len, unspilled } = self.touch(key)?;
         self.work(0, bytes)?;
         let name = name.filter(|_| unspilled > 0);
         let growth =
             name.map_or(bytes as u64, |name| self.growth(|| xxh3_64_with_seed(name, id), bytes as u64));
         let memory = row(growth).min(unspilled);
-        self.target = Some(Target { id, unspilled: unspilled - memory });
+        self.target = Some(Target { id, len, unspilled: unspilled - memory });
         self.meter.keep(memory).map(|()| growth + STORED_OVERHEAD)
     }
 
@@ -210,7 +236,7 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         fn hash_remove(key: &[u8], field: &[u8]) -> bool: change(key, None, field.len());
         fn set_put(key: &[u8], member: &[u8]) -> bool: put(key, Some(member), member.len());
         fn set_remove(key: &[u8], member: &[u8]) -> bool: change(key, None, member.len());
-        fn zset_put(key: &[u8], member: &[u8], score: f64) -> Option<f64>: put(key, Some(member), 2 * member.len());
+        fn zset_put(key: &[u8], member: &[u8], score: f64) -> Option<f64>: put_scored(key, member);
         fn zset_remove(key: &[u8], member: &[u8]) -> Option<f64>: change(key, None, member.len());
         fn list_push(key: &[u8], end: End, element: &[u8]) -> (): put(key, None, element.len());
         fn list_set(key: &[u8], index: u64, element: &[u8]) -> (): put(key, None, element.len());
