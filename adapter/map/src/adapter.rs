@@ -180,14 +180,10 @@ impl MapAdapter {
         stop.into()
     }
 
-    /// Runs reads on one view. With `budget`, their replies share it.
-    async fn read_all(
-        &self,
-        calls: &[ReadCall],
-        now_ms: u64,
-        mut budget: Option<ReadBudget>,
-    ) -> Vec<ReadOutcome> {
-        let mut read = || {
+    /// Runs reads on one view. They share one budget.
+    async fn read_all(&self, calls: &[ReadCall], now_ms: u64) -> Vec<ReadOutcome> {
+        let read = || {
+            let mut budget = ReadBudget::default();
             let mut view = match MapKeyspace::of(&*self.map) {
                 Ok(view) => view,
                 Err(error) => return vec![self.error_reply(error.into()).into(); calls.len()],
@@ -195,10 +191,7 @@ impl MapAdapter {
             view.advance(now_ms);
             let outcome = |call: &ReadCall| {
                 view.select(call.database);
-                let reply = match (command::read(&view, &borrowed(call), fresh_seed()), &mut budget) {
-                    (Ok(reply), Some(budget)) => budget.take(reply),
-                    (reply, _) => reply,
-                };
+                let reply = budget.read(&view, &borrowed(call), fresh_seed());
                 view.outcome(reply.unwrap_or_else(|stop| self.error_reply(stop)))
             };
             calls.iter().map(outcome).collect()
@@ -242,11 +235,11 @@ impl Adapter for MapAdapter {
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        self.read_all(&[ReadCall { database, args }], now_ms, None).await.swap_remove(0)
+        self.read_all(&[ReadCall { database, args }], now_ms).await.swap_remove(0)
     }
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        self.read_all(&calls, now_ms, Some(ReadBudget::default())).await
+        self.read_all(&calls, now_ms).await
     }
 
     fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {

@@ -135,7 +135,7 @@ impl Adapter for MemoryAdapter {
         let read = |call: &ReadCall| {
             view.select(call.database);
             let args: Vec<&[u8]> = call.args.iter().map(|arg| &arg[..]).collect();
-            let result = command::read(&view, &args, fresh_seed()).and_then(|reply| room.take(reply));
+            let result = room.read(&view, &args, fresh_seed());
             let reply = result.unwrap_or_else(Reply::from);
             ReadOutcome { expired: view.take_hidden(), ..reply.into() }
         };

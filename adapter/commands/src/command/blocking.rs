@@ -191,11 +191,13 @@ impl Wait {
     }
 
     /// The initial reads of a blocking XREAD, to be run on one view: the command itself, and `XINFO STREAM` for each
-    /// key to resolve `$`.
+    /// key whose ID is `$`. The other keys get a cheaper read as a placeholder.
     pub fn first_look(&self) -> Vec<Vec<Bytes>> {
-        let about =
-            |key: &Bytes| [&b"XINFO"[..], b"STREAM"].map(Bytes::from_static).into_iter().chain([key.clone()]);
-        let abouts = self.keys.iter().map(|key| about(key).collect());
+        let ids = &self.args[self.args.len() - self.keys.len()..];
+        let abouts = self.keys.iter().zip(ids).map(|(key, id)| match &id[..] {
+            b"$" => vec!["XINFO".into(), "STREAM".into(), key.clone()],
+            _ => vec!["EXISTS".into(), key.clone()],
+        });
         std::iter::once(self.args.clone()).chain(abouts).collect()
     }
 

@@ -261,16 +261,16 @@ pub fn read(keyspace: &dyn Keyspace, args: &[&[u8]], seed: u64) -> Outcome<Reply
 
 /// Runs a read-only command that is already [`resolve`]d.
 pub fn read_resolved(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
-    read_within(Budget::local(), keyspace, spec, &Call { args, seed })
+    read_within(&mut Budget::local(), keyspace, spec, &Call { args, seed })
 }
 
 /// Runs a read-only command without limits, for an export that must be complete.
 pub fn read_unlimited(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<Reply> {
-    let budget = Budget::new(Usage::new(u64::MAX, u64::MAX, 0));
+    let budget = &mut Budget::new(Usage::new(u64::MAX, u64::MAX, 0));
     read_within(budget, keyspace, resolve(args)?, &Call { args, seed: 0 })
 }
 
-fn read_within(mut budget: Budget, keyspace: &dyn Keyspace, spec: &Spec, call: &Call<'_>) -> Outcome<Reply> {
+fn read_within(budget: &mut Budget, keyspace: &dyn Keyspace, spec: &Spec, call: &Call<'_>) -> Outcome<Reply> {
     match spec.handler {
         Handler::Read(run) => {
             admit(keyspace, spec)?;
@@ -286,7 +286,7 @@ fn read_within(mut budget: Budget, keyspace: &dyn Keyspace, spec: &Spec, call: &
     }
 }
 
-/// The maximum total size of the replies of a read-only transaction, or of the reads in a log entry without a meter.
+/// The maximum total size of the read replies in a log entry or transaction without a meter.
 const MAX_READ_BYTES: usize = 512 << 20;
 
 /// The resources that the commands of a transaction share.
@@ -304,6 +304,16 @@ impl Default for ReadBudget {
 }
 
 impl ReadBudget {
+    /// Runs one command of a read-only transaction, within this node's limits.
+    pub fn read(&mut self, keyspace: &dyn Keyspace, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+        read_within(
+            self.metered.get_or_insert_with(Budget::local),
+            keyspace,
+            resolve(args)?,
+            &Call { args, seed },
+        )
+    }
+
     /// Charges a reply to the budget and returns it, or fails if it does not fit.
     pub fn take(&mut self, reply: Reply) -> Outcome<Reply> {
         if let Some(budget) = &mut self.metered {

@@ -126,8 +126,7 @@ fn run_all(view: &View<'_>, calls: &[ReadCall], goes_on: impl Fn() -> bool) -> O
     let mut outcomes = Vec::with_capacity(calls.len());
     for call in calls {
         view.select(call.database);
-        let result =
-            command::read(view, &borrow_args(&call.args), fresh_seed()).and_then(|reply| room.take(reply));
+        let result = room.read(view, &borrow_args(&call.args), fresh_seed());
         if matches!(result, Err(Stop::Pending)) && !goes_on() {
             return None;
         }

@@ -2,8 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use adapter::batch::Scope;
 use adapter::command::blocking::Wait;
 use adapter::command::text::WRONG_TYPE;
+use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
+use adapter::version::WITH_METER;
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
 use bytes::Bytes;
 use conf::Consistency;
@@ -94,6 +97,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
+        if self.caller.shared.has_version(WITH_METER) {
+            commands = commands.in_scope(Scope::new(self.caller.shared.command_limits().await));
+        }
         // A shutdown may have begun during the barrier.
         if !self.caller.shared.blocked.wind_down.admit_pop() {
             return Err(self.hold_until_closed().await);
@@ -235,6 +241,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match seen.next() {
             Some(Reply::Null | Reply::NullArray) | None => wait.begin_behind(seen.as_slice()),
             Some(reply) => return Ok(reply),
+        }
+        // Without a stream's last ID, `$` would deliver old entries.
+        if let Some(error) =
+            seen.find(|reply| [MEMORY_EXCEEDED, WORK_EXCEEDED].map(Reply::error).contains(reply))
+        {
+            return Ok(error);
         }
         self.caller.client.shown().is_blocked = true;
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));

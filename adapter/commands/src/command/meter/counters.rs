@@ -12,6 +12,18 @@ const MIN_TRACKED_ROW: u64 = 256;
 /// So are the first rows, up to this size in total, so that short commands need no table.
 const UNTRACKED_BYTES: u64 = 256 << 10;
 
+/// The memory of a reply. Short elements take several times their size on the wire.
+fn memory_of(reply: &Reply) -> u64 {
+    const SLOT: u64 = 48;
+    SLOT + match reply {
+        Reply::Array(items) | Reply::Set(items) => items.iter().map(memory_of).sum(),
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Lists(pairs) => {
+            pairs.iter().map(|(name, value)| memory_of(name) + memory_of(value)).sum()
+        }
+        other => other.size() as u64,
+    }
+}
+
 /// What earlier writes of a script or transaction mean for the price of later ones.
 #[derive(Debug, Default)]
 pub(super) struct Written {
@@ -105,11 +117,16 @@ impl Meter {
 
     /// Charges memory until the commit.
     #[inline]
-    pub(in crate::command) fn keep(&self, bytes: u64) -> Outcome<()> {
+    pub(super) fn keep(&self, bytes: u64) -> Outcome<()> {
         self.hold(bytes)?;
         self.release(bytes);
         self.kept.set(self.kept.get().saturating_add(bytes));
         Ok(())
+    }
+
+    /// Charges a reply that stays in memory until the commit.
+    pub(in crate::command) fn keep_reply(&self, reply: &Reply) -> Outcome<()> {
+        self.keep(memory_of(reply))
     }
 
     /// Charges disk space.
@@ -127,8 +144,8 @@ impl Meter {
     pub(in crate::command) fn end_call(&self, outcome: Outcome<Reply>, is_kept: bool) -> Outcome<Reply> {
         self.held.set(0);
         match &outcome {
-            Ok(reply) if is_kept => self.keep(reply.size() as u64)?,
-            Ok(reply) => self.hold(reply.size() as u64)?,
+            Ok(reply) if is_kept => self.keep_reply(reply)?,
+            Ok(reply) => self.hold(memory_of(reply))?,
             Err(Stop::Error(_)) => self.check()?,
             Err(Stop::Pending | Stop::Storage(_)) => {}
         }

@@ -257,7 +257,7 @@ impl Executable {
             let Commands { is_pending, failure, written, clock, told, .. } = commands;
             let is_over_own_limit = matches!(result, Err(Failed::OverLimit(_)));
             let exceeded = meter.as_ref().and_then(|meter| match &result {
-                Ok(reply) | Err(Failed::Reply(reply)) => meter.keep(reply.size() as u64).err(),
+                Ok(reply) | Err(Failed::Reply(reply)) => meter.keep_reply(reply).err(),
                 Err(_) => meter.check().err(),
             });
             let result = match (result, failure, exceeded) {
