@@ -20,6 +20,7 @@
 
 mod assembly;
 mod head;
+mod replace;
 mod scope;
 mod wrapped;
 

@@ -60,7 +60,12 @@ fn run_commands(
     missing_keys::begin_batch(keyspace, batch.version());
     let mut number = 0;
     let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
+    let tracer = adapter_api::command_trace::current();
     while commands.next_into(&mut args)? {
+        if let Some(trace) = &tracer {
+            trace(Some(number));
+        }
+        adapter_api::failpoint::command(&args);
         let seed = SeededRng::call_seed(batch.seed(), number);
         number += 1;
         let spec = resolve(&args);
@@ -81,6 +86,9 @@ fn run_commands(
             _ if batch.is_silent() => {}
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
+    }
+    if let Some(trace) = &tracer {
+        trace(None);
     }
     if let Err(Stop::Storage(error)) =
         missing_keys::end_batch(keyspace).and_then(|()| budget.finish(keyspace))

@@ -28,6 +28,7 @@ pub mod introspection;
 pub mod json;
 pub mod key_spec;
 pub mod list;
+pub mod logged;
 pub mod long;
 pub mod meter;
 pub mod missing_keys;

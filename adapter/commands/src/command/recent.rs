@@ -20,6 +20,8 @@ pub(super) fn enabled(keyspace: &(impl Keyspace + ?Sized)) -> bool {
 pub fn required_version(spec: &Spec, args: &[&[u8]]) -> u16 {
     let options = args.get(2..).unwrap_or_default();
     let is_recent = match spec.name {
+        // A stuck cluster cannot be finalized, so the version of `RAFT.NODE VOID` gates only ACL rules and scripts.
+        "void" => return 1,
         "set" => options.iter().skip(1).any(|word| string::is_comparison(word)),
         "bitop" => args.get(1).is_some_and(|name| bitmap::is_recent_operation(name)),
         "geosearchstore" => geo::searches_polygon(options.get(1..).unwrap_or_default()),

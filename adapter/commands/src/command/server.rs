@@ -309,6 +309,9 @@ static RAFT_NODE: &[Spec] = &[
         .syntax("node-id:integer [FORCE]"),
     cluster("replace", -5, "O(1)", "Replaces a node with a new one when that has caught up.")
         .syntax("node-id:integer new-id:integer address [FORCE]"),
+    cluster("void", -3, "O(N) where N is the size of the entry", "Voids a command that no member can apply.")
+        .syntax("position [FORCE]")
+        .brought_by(7),
 ];
 
 /// `RAFT.CLUSTER`.
