@@ -35,7 +35,8 @@ use crate::state_machine::note_saved;
 use crate::task::boxed::Boxed;
 use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
-use crate::types::NodeId;
+use crate::types::{LogId, NodeId};
+use crate::voiding::monitor::Monitor;
 use crate::{failure, version};
 
 /// The interval for polling the applied index.
@@ -63,6 +64,7 @@ impl Standalone {
             checkpointer: Arc::clone(&checkpointer),
             clock: Arc::clone(&clock),
             busy: Arc::clone(&busy),
+            monitor: Monitor::without_log(config.clone()),
         };
         let proposer = Proposer::new(direct, limits(&config, 1));
         let (storage, writes, time) = (Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock));
@@ -121,6 +123,7 @@ struct Direct {
     checkpointer: Arc<Checkpointer>,
     clock: Arc<LogClock>,
     busy: Arc<Applying>,
+    monitor: Arc<Monitor>,
 }
 
 impl Consensus for Direct {
@@ -143,7 +146,12 @@ impl Consensus for Direct {
         let batch = batch.at_revision(index).at_version(crate::version::newest());
         let position = Position { index, ..Position::default() };
         let _running = self.busy.begin();
-        match self.space.apply(&*self.adapter, &Run { batches: vec![batch], position }).await {
+        let (run, last) = (Run { batches: vec![batch], position }, LogId { index, ..LogId::default() });
+        match self
+            .monitor
+            .watch(&*self.adapter, (index, last), 0, self.space.apply(&*self.adapter, &run))
+            .await
+        {
             Ok(mut applied) => {
                 self.checkpointer.reached(index);
                 let committed = |replies| Outcome::Done(Committed { index, replies });

@@ -185,6 +185,7 @@ impl Pool {
         deadline: Instant,
         given_up: impl Future<Output = ()>,
     ) -> Result<Bytes, CallError> {
+        self.check_fence(path)?;
         let stage = Stage::default();
         let question = RpcKind::at(path).filter(|_| most_bytes <= frames::MAX_BODY_BYTES as u64);
         let exchange = async {
@@ -250,7 +251,13 @@ impl Pool {
         path: &'static str,
         body: Outgoing,
     ) -> Result<(Response<Incoming>, Connection), CallError> {
+        self.check_fence(path)?;
         self.exchange(path, |_| body, &Stage::default()).await
+    }
+
+    fn check_fence(&self, path: &str) -> Result<(), CallError> {
+        let is_fenced = self.credentials.ledger.fences(self.target, path);
+        if is_fenced { Err(self.not_sent(crate::voiding::ledger::FENCED)) } else { Ok(()) }
     }
 
     async fn exchange(
