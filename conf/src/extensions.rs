@@ -4,6 +4,8 @@
 //! inside it, because the option table, [`Live`](crate::Live) and `raft` receive nothing else. They are kept in a private
 //! field of `redis.parameters`, the only part that can gain a field of any type.
 
+use std::time::Duration;
+
 use crate::config::ClusterConfig;
 
 /// The options that have no field in a section of [`ClusterConfig`]. See `docs/rust-api.md` for how to add one.
@@ -14,6 +16,8 @@ pub struct Extensions {
     pub command_memory: u64,
     /// Its limit on work, in steps.
     pub command_work: u64,
+    /// How long one run of entries may compute before the node exits; zero for no limit.
+    pub apply_timeout: Duration,
     #[cfg(test)]
     probe: bool,
 }
@@ -23,6 +27,7 @@ impl Default for Extensions {
         Self {
             command_memory: 640 << 20,
             command_work: 100_000_000,
+            apply_timeout: Duration::from_secs(600),
             #[cfg(test)]
             probe: false,
         }

@@ -17,6 +17,7 @@
 //! | [`apply`] | state shared with the task that applies batches |
 //! | [`integrity`] | compares replicas, and quarantines a corrupt or diverged storage |
 //! | [`repair`] | the remedy for each kind of lost, outdated, corrupt or diverged data |
+//! | [`voiding`] | parks a node before a command that kills it, and voids that command |
 //! | [`disk_space`] | the reserve for a full disk |
 //! | [`data_dir`] | a data directory's identity, restore and recovery |
 //! | [`backup`] | snapshots as backups |
@@ -69,6 +70,7 @@ mod task;
 mod time;
 pub mod types;
 pub mod version;
+mod voiding;
 
 pub use apply::committed::{Committed, LateReplies};
 pub use apply::{active_expiry, checkpoint};

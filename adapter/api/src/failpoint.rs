@@ -3,6 +3,9 @@
 //! With debug assertions, a process whose environment sets `STOP_AT_STEP=flush-sent` or `flush-sent:3` stops itself
 //! with `SIGSTOP` when it reaches the failpoint of that name for the first or the third time. Without them, this
 //! compiles to nothing.
+//!
+//! Likewise, with `PLANT_FAULTS=1`, a logged command whose last argument is `fault:panic`, `fault:abort`,
+//! `fault:overflow` or `fault:loop` fails in that way.
 
 /// Marks a failpoint.
 #[cfg(not(debug_assertions))]
@@ -27,5 +30,33 @@ pub fn reached(step: &str) {
         // Sent to this thread, which would otherwise run on until another one takes the signal.
         let stopped = nix::sys::signal::raise(nix::sys::signal::Signal::SIGSTOP);
         tracing::warn!(step, ?stopped, "this process goes on");
+    }
+}
+
+/// Marks the start of a logged command.
+#[cfg(not(debug_assertions))]
+#[inline(always)]
+pub const fn command(_args: &[&[u8]]) {}
+
+/// Marks the start of a logged command.
+#[cfg(debug_assertions)]
+#[allow(clippy::panic, reason = "the planted fault")]
+pub fn command(args: &[&[u8]]) {
+    use std::hint::{black_box, spin_loop};
+    use std::sync::LazyLock;
+
+    fn overflow(depth: u64) -> u64 {
+        if black_box(true) { black_box(overflow(depth + 1)) } else { depth }
+    }
+
+    static IS_PLANTED: LazyLock<bool> = LazyLock::new(|| std::env::var_os("PLANT_FAULTS").is_some());
+    match args.last().copied().filter(|_| *IS_PLANTED) {
+        Some(b"fault:panic") => panic!("a planted fault"),
+        Some(b"fault:abort") => std::process::abort(),
+        Some(b"fault:overflow") => _ = overflow(0),
+        Some(b"fault:loop") => loop {
+            spin_loop();
+        },
+        _ => {}
     }
 }

@@ -16,12 +16,14 @@
 //! | [`version`] | the cluster version that each feature needs |
 //! | [`slow_reads`] | the limit on concurrent slow reads |
 //! | [`durable_file`] | crash-safe file operations |
+//! | [`command_trace`] | reports which command of a batch is executing |
 //! | [`failpoint`] | points at which tests can pause a process |
 
 pub mod batch;
 pub mod byte_map;
 pub mod bytes_hash;
 pub mod clock;
+pub mod command_trace;
 pub mod durable_file;
 pub mod effect_hash;
 pub mod effects;

@@ -7,12 +7,13 @@ use std::sync::{Arc, OnceLock};
 use adapter::snapshot::{read_header, survey};
 use conf::backup::Backup;
 use conf::{ConfigError, Loaded};
-use raft::backup::Point;
+use raft::backup::{Point, Void};
 
 use super::catalog::{BACKUPS, BackupFile, Catalog, LOG, LogFile};
 use super::encryption::{self, Passphrase, SharedKey};
 use super::segment::{self, Segment};
 use super::store::Store;
+use super::voids::VoidFile;
 use super::{Error, Result, timeline};
 
 /// An upper bound on the size of a backup's header, including encryption overhead.
@@ -60,10 +61,29 @@ impl Archive {
         let files = |kind| self.store.list(&format!("{timeline}/{kind}")).map(|listing| listing.files);
         let sized = |(name, bytes): &(String, u64)| Some((BackupFile::parse(name)?, *bytes));
         let mut backups: Vec<_> = files(BACKUPS)?.iter().filter_map(sized).collect();
-        let mut log: Vec<_> = files(LOG)?.iter().filter_map(|(name, _)| LogFile::parse(name)).collect();
+        let beside_log = files(LOG)?;
+        let voids: Vec<_> = beside_log.iter().filter_map(|(name, _)| VoidFile::parse(name)).collect();
+        backups.retain(|(backup, _)| !voids.iter().any(|file| file.invalidates(backup)));
+        let mut log: Vec<_> = beside_log.iter().filter_map(|(name, _)| LogFile::parse(name)).collect();
         backups.sort();
         log.sort();
-        Ok(Catalog { timeline: timeline.to_owned(), backups, log })
+        Ok(Catalog {
+            timeline: timeline.to_owned(),
+            backups,
+            log,
+            voids: voids.iter().map(|file| file.void).collect(),
+        })
+    }
+
+    /// Records the decisions that a timeline lacks, and returns its catalog.
+    pub(super) fn catalog_with(&self, timeline: &str, mut voids: Vec<Void>) -> Result<Catalog> {
+        let catalog = self.catalog(timeline)?;
+        voids.retain(|void| !catalog.voids.contains(void));
+        let newest_backup = catalog.newest().map_or(0, |file| file.point.index);
+        for &void in &voids {
+            self.store.put(&VoidFile { void, newest_backup }.path(timeline), Vec::new())?;
+        }
+        if voids.is_empty() { Ok(catalog) } else { self.catalog(timeline) }
     }
 
     /// Verifies a snapshot, and stores it.

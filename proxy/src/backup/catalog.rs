@@ -3,13 +3,14 @@
 //! ```text
 //! TIMELINE/backups/INDEX-TIME-HASH.backup
 //! TIMELINE/log/FIRST-LAST-TIME-HASH.log
+//! TIMELINE/log/INDEX-COMMAND-SEED-BACKUP.void
 //! ```
 //! `HASH` is the running hash of the log after the file's last entry, and no entry in the file is later than `TIME`.
 //! Files with any other name are neither read nor deleted.
 
 use std::time::Duration;
 
-use raft::backup::Point;
+use raft::backup::{Point, Void};
 
 use crate::telemetry::utc;
 
@@ -89,6 +90,8 @@ pub(crate) struct Catalog {
     /// The backups, with their sizes in bytes.
     pub(crate) backups: Vec<(BackupFile, u64)>,
     pub(crate) log: Vec<LogFile>,
+    /// The commands that a replay skips.
+    pub(crate) voids: Vec<Void>,
 }
 
 impl Catalog {
@@ -140,6 +143,7 @@ mod tests {
         let file =
             |(first, last): &(u64, u64)| LogFile { first: *first, last: point(*last), time_ms: last * 1000 };
         Catalog {
+            voids: Vec::new(),
             timeline: "t".to_owned(),
             backups: backups.iter().map(backup).collect(),
             log: log.iter().map(file).collect(),

@@ -39,11 +39,16 @@ async fn session(scheduler: &Scheduler, failures: &mut u32) -> Result<()> {
         return Ok(());
     }
     scheduler.catch_up().await?;
+    let voids = catalog.voids.clone();
     let (timeline, mut point) = (catalog.timeline.clone(), resume(scheduler, &source, catalog).await?);
     scheduler.note_archived(point.index);
     while scheduler.leads() {
         let (goal, began_ms) = (source.applied(), unix_ms());
         while point.index < goal && scheduler.leads() {
+            if source.voids().iter().any(|void| !voids.contains(void)) {
+                // The next session records the decision.
+                return Ok(());
+            }
             point = append(scheduler, &source, &timeline, point).await?;
             scheduler.note_archived(point.index);
             scheduler.status.lock().log_error.clear();

@@ -5,6 +5,7 @@
 //! | [`store`], [`s3`] | the destination: a directory or a bucket |
 //! | [`catalog`] | what the names of its files say: backups, log, gaps, and what has expired |
 //! | [`segment`] | the format of an archived part of the log |
+//! | [`voids`] | the commands that a replay skips |
 //! | [`encryption`] | files that are encrypted with a passphrase |
 //! | [`archive`] | the destination with its passphrase |
 //! | [`timeline`] | which directory of the destination belongs to this cluster |
@@ -32,6 +33,7 @@ pub(crate) mod status;
 mod store;
 mod timeline;
 mod verify;
+mod voids;
 
 pub(crate) use s3::download;
 

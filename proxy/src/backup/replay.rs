@@ -76,7 +76,9 @@ pub(crate) fn export(
     let storage = adapter::open(&config).map_err(Error::because("cannot open the scratch storage"))?;
     let replayed =
         runtime.block_on(storage.install(Box::new(stream))).map_err(Error::because(&path)).and_then(|_| {
-            let mut replay = Replay::new(Arc::<dyn Adapter>::clone(&storage)).map_err(Error::of)?;
+            let mut replay = Replay::new(Arc::<dyn Adapter>::clone(&storage))
+                .map_err(Error::of)?
+                .without(catalog.voids.clone());
             apply_log(&runtime, &mut replay, LogReader::after(archive, catalog, base.point.index), target)?;
             let snapshot = storage.snapshot().map_err(Error::of)?;
             snapshot.write(replay.origin(header.cluster_id), out).map(drop).map_err(Error::of)

@@ -141,9 +141,11 @@ impl Scheduler {
         self.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(Error::of)
     }
 
+    /// Lists a timeline, after adding the voided commands to it.
     pub(super) async fn catalog(&self, timeline: &str) -> Result<Catalog> {
         let timeline = timeline.to_owned();
-        self.with_archive(move |archive| archive.catalog(&timeline)).await
+        let voids = self.handle.backups().source().map_or_else(Vec::new, |source| source.voids());
+        self.with_archive(move |archive| archive.catalog_with(&timeline, voids)).await
     }
 
     /// Returns the cluster's time, which is no earlier than that of any applied entry.

@@ -5,6 +5,7 @@
 //!
 //! A fatal storage or log error also exits through here, with the failure exit code.
 
+use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use clap::ArgMatches;
 use conf::origin::Origin;
 use conf::{ClusterConfig, ConfigError, Loaded, Tls};
 use raft::Handle;
+use raft::health::Alarm;
 use raft::listener::LogLimiter;
 use raft::node::Node;
 use raft::observer::Observed;
@@ -33,6 +35,7 @@ use crate::resources::available_memory::available;
 use crate::resources::caches;
 use crate::resources::descriptors::Descriptors;
 use crate::server::{DRAIN, Server};
+use crate::shared::Shared;
 use crate::users::Pending;
 use crate::{metrics, telemetry};
 
@@ -41,6 +44,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The minimum interval between log messages about failed TLS handshakes on one port.
 const HANDSHAKE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often a starting node is checked for being parked.
+const PARKED_POLL: Duration = Duration::from_millis(100);
 
 /// The bound listeners of a node.
 struct Listeners {
@@ -246,7 +252,10 @@ async fn serve(
         supervisor::listening();
         let arriving = async {
             match arrival {
-                Some(arrival) => arrival.await,
+                Some(arrival) => tokio::select! {
+                    arrived = arrival.into_future() => arrived,
+                    never = open_when_parked(&http, server.shared()) => match never {},
+                },
                 None => Ok(()),
             }
         };
@@ -278,6 +287,16 @@ async fn serve(
     handle.shutdown().await;
     tracing::info!("stopped");
     arrived
+}
+
+/// A parked node does not finish its start, but must show its health.
+async fn open_when_parked(http: &Http, shared: Arc<Shared>) -> Infallible {
+    while !shared.handle.health_view().members.iter().flat_map(|member| &member.alarms).any(Alarm::is_parked)
+    {
+        tokio::time::sleep(PARKED_POLL).await;
+    }
+    http.open(shared);
+    std::future::pending().await
 }
 
 /// Serves HTTP, if there is a listener, until the returned handle is dropped.

@@ -12,6 +12,7 @@ pub(super) struct Kind(pub(super) &'static str, pub(super) &'static str, pub(sup
 
 pub(super) const NO_CLUSTER: Kind = Kind("no-cluster", CRITICAL, "docs/deploy.md");
 pub(super) const REMOVED: Kind = Kind("removed", CRITICAL, "docs/membership.md");
+pub(super) const PARKED: Kind = Kind("parked", CRITICAL, "docs/voiding.md");
 pub(super) const NO_QUORUM: Kind = Kind("no-quorum", CRITICAL, "docs/troubleshooting.md#there-is-no-leader");
 pub(super) const NO_LEADER: Kind = Kind("no-leader", CRITICAL, "docs/troubleshooting.md#there-is-no-leader");
 pub(super) const OUT_OF_MEMORY: Kind = Kind("out-of-memory", CRITICAL, "docs/eviction.md");
@@ -28,11 +29,12 @@ pub(super) const RESTORE_CHECK_FAILED: Kind =
     Kind("restore-check-failed", WARNING, "docs/backup-schedule.md#test-restores");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 14] = [
+pub(super) const ALL: [Kind; 15] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
     NO_LEADER,
+    PARKED,
     OUT_OF_MEMORY,
     DISKS_FULL,
     READ_ONLY,

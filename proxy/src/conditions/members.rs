@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft::health::Alarm;
 use raft::status::{MemberStatus, Role};
 
 use super::{Condition, kind};
@@ -20,7 +21,9 @@ pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
             (!node.storage.ok)
                 .then(|| kind::STORAGE_DOWN.on(id, format!("storage: {}", node.storage.detail))),
         );
-        found.extend(node.alarms.iter().map(|alarm| kind::ALARM.on(id, alarm)));
+        found.extend(node.alarms.iter().map(|alarm| {
+            if alarm.is_parked() { kind::PARKED.on(id, &alarm.detail) } else { kind::ALARM.on(id, alarm) }
+        }));
         found.extend(
             (node.role != Role::Standalone && node.leader.is_none())
                 .then(|| kind::MEMBER_DOWN.on(id, "no leader")),
@@ -41,10 +44,9 @@ pub(crate) fn unavailability(members: &[MemberStatus]) -> Option<Condition> {
     } else if nodes().all(|node| node.cluster_id.is_empty()) {
         Some(kind::NO_CLUSTER.with("the node belongs to no cluster"))
     } else if let (None, Some(node)) = (with_role(Role::Leader), with_role(Role::Starting)) {
-        Some(kind::NO_LEADER.with(format!(
-            "there is no leader: node {} is starting and waits for the other members",
-            node.id
-        )))
+        let is_parked = node.alarms.iter().any(Alarm::is_parked);
+        let state = if is_parked { "parked" } else { "starting and waits for the other members" };
+        Some(kind::NO_LEADER.with(format!("there is no leader: node {} is {state}", node.id)))
     } else if reachable * 2 <= voters {
         // A leader keeps its role until it hears of a successor.
         let start = if with_role(Role::Leader).is_some() { "" } else { "there is no leader; " };

@@ -9,6 +9,7 @@
 //! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` once the node is a learner |
 //! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's storage server and what was exported, when that server is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
+//! | `RAFT.NODE VOID position [FORCE]` | a map of the voided position, the node and path of the saved command, and the absent members |
 //! | `RAFT.NODE LIST` | a map for each member: its id, addresses, health and links to the other members |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` once the target is the leader |
 
@@ -53,12 +54,27 @@ async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     ]))
 }
 
+/// `RAFT.NODE VOID`
+async fn void(context: &Context<'_>, position: &[u8], force: bool) -> Outcome<Reply> {
+    let target = std::str::from_utf8(position).ok().and_then(|position| position.parse().ok());
+    let target = target.ok_or(Stop::text("ERR the position must be INDEX, INDEX:NUMBER or INDEX:all"))?;
+    let voided = context.shared.handle.void(target, force).await.map_err(failed)?;
+    let text = |text: &str| Reply::bulk(text.as_bytes());
+    Ok(Reply::Map(vec![
+        (text("position"), text(&voided.void.to_string())),
+        (text("node"), Reply::count(voided.node)),
+        (text("path"), text(&voided.path)),
+        (text("absent"), Reply::Array(voided.absent.into_iter().map(Reply::count).collect())),
+    ]))
+}
+
 /// Runs a subcommand of `RAFT.NODE`.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     let answers_ids = matches!(name, "add" | "replace");
     let change = match (name, &args[2..]) {
         ("help", _) => return Ok(help::reply(help::RAFT_NODE)),
         ("detach", rest) => return detach(context, rest).await,
+        ("void", [position, rest @ ..]) => return void(context, position, force(rest)?).await,
         ("rebuild", [source]) => {
             context.shared.handle.rebuild_from(node_id(source)?).await.map_err(failed)?;
             return Ok(Reply::OK);

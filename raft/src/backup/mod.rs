@@ -16,6 +16,7 @@ use serde::Serialize;
 
 pub use crate::log_store::LogHold;
 pub use crate::state_machine::replay::{EntryCommands, Replay, ReplayError, commands_in, time_of};
+pub use crate::voiding::decision::Void;
 pub use downloads::{
     Backups, Hold, IDLE, MAX_BACKUP_CHUNK_BYTES, MAX_DOWNLOADS, Piece, StartedBackup, TakeError,
 };

@@ -1,6 +1,6 @@
 //! What backups and the log archive read from a member: its snapshots, and its committed entries.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use adapter::snapshot::{Header, Origin};
 use adapter::{Snapshot, StorageError};
@@ -8,13 +8,14 @@ use bytes::{Bytes, BytesMut};
 use openraft::RaftLogReader as _;
 use tokio::sync::watch;
 
-use super::TakeError;
+use super::{TakeError, Void};
 use crate::apply::checkpoint::Checkpointer;
 use crate::codec::encode_entry;
 use crate::log_store::LogReader;
 use crate::state_machine::history::{self, History};
 use crate::state_machine::{AppliedMetadata, MarkError, Progress};
 use crate::types::Entry;
+use crate::voiding::Guard;
 
 /// A place in one history of the log. Two logs that share a point have the same entries up to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,9 +59,15 @@ pub struct Source {
     pub(crate) log: LogReader,
     pub(crate) history: Arc<History>,
     pub(crate) progress: watch::Receiver<Progress>,
+    pub(crate) guard: Arc<OnceLock<Guard>>,
 }
 
 impl Source {
+    /// The commands that a replay of the entries must skip.
+    pub fn voids(&self) -> Vec<Void> {
+        self.guard.get().map_or_else(Vec::new, |guard| guard.ledger.voids())
+    }
+
     /// The index of the last applied entry.
     pub fn applied(&self) -> u64 {
         self.progress.borrow().applied.map_or(0, |applied| applied.index)

@@ -5,6 +5,7 @@ use crate::membership::change::{Change, ChangeError};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
+use crate::voiding::decision::{VoidTarget, Voided};
 
 /// Reports status, and changes the membership, the leader and the cluster version.
 ///
@@ -27,6 +28,12 @@ pub trait AdminService: Send + Sync + 'static {
 
     /// Starts to replace this node's content with that of the member `source`.
     fn rebuild_from(&self, _source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
+
+    /// Saves a command before which a member is parked, and voids it on all members. With `force`, a majority of the
+    /// voters is enough. Works on any node.
+    fn void(&self, _target: VoidTarget, _force: bool) -> Boxed<'_, Result<Voided, ChangeError>> {
         Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
     }
 

@@ -15,6 +15,7 @@ pub use crate::error::{ProposeError, ReadError};
 pub use crate::membership::change::{Change, ChangeError};
 use crate::state_machine::AppliedMetadata;
 use crate::types::NodeId;
+pub use crate::voiding::decision::{VoidTarget, Voided};
 
 /// Where a client's command for the leader goes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
 use conf::Consistency;
 
-use super::{AdminService, BackupService, DataService, Lead};
+use super::{AdminService, BackupService, DataService, Lead, VoidTarget, Voided};
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, StartedBackup, TakeError};
@@ -77,6 +77,8 @@ combine! {
         fn step_down(&self) -> Boxed<'_, ()> =>
             Box::pin(std::future::ready(()));
         fn rebuild_from(&self, _source: NodeId) -> Boxed<'_, Result<(), ChangeError>> =>
+            Box::pin(std::future::ready(Err(ChangeError::StandAlone)));
+        fn void(&self, _target: VoidTarget, _force: bool) -> Boxed<'_, Result<Voided, ChangeError>> =>
             Box::pin(std::future::ready(Err(ChangeError::StandAlone)));
         fn status(&self) -> NodeStatus;
         fn members(&self) -> Boxed<'_, Vec<MemberStatus>>;

@@ -19,6 +19,13 @@ pub struct Alarm {
     pub detail: String,
 }
 
+impl Alarm {
+    /// Whether the node waits before an entry that it cannot apply.
+    pub fn is_parked(&self) -> bool {
+        self.name == Kind::Parked.name()
+    }
+}
+
 impl fmt::Display for Alarm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.name, self.detail)
@@ -40,10 +47,11 @@ pub(crate) enum Kind {
     Refused,
     ReplicaofStopped,
     DiskFull,
+    Parked,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -56,6 +64,7 @@ impl Kind {
         Self::Refused,
         Self::ReplicaofStopped,
         Self::DiskFull,
+        Self::Parked,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -72,6 +81,7 @@ impl Kind {
             Self::Refused => "refused",
             Self::ReplicaofStopped => "replicaof-stopped",
             Self::DiskFull => "disk-full",
+            Self::Parked => "parked",
         }
     }
 

@@ -7,6 +7,7 @@ use conf::Live;
 use super::secrets::Secrets;
 use super::version::Versions;
 use crate::types::NodeId;
+use crate::voiding::ledger::Ledger;
 
 /// The handshake encodes the length of the cluster ID in one byte.
 const MAX_CLUSTER_BYTES: usize = u8::MAX as usize;
@@ -35,6 +36,8 @@ pub(crate) struct Credentials {
     pub(crate) versions: Versions,
     /// The TLS configuration for peer connections.
     pub(crate) tls: Arc<tls::Port>,
+    /// The voided commands, on which two nodes must agree before they replicate.
+    pub(crate) ledger: Arc<Ledger>,
 }
 
 /// The identity that a caller presents, and the node that it expects to reach.
@@ -79,7 +82,14 @@ impl Credentials {
         let secrets = Secrets::new(config.clone());
         let config = config.load();
         let tls = Arc::new(tls::Port::open("raft", &config.tls_raft.or(&config.tls))?);
-        Ok(Self { node, cluster: cluster.into(), secrets, versions: Versions::spoken(), tls })
+        Ok(Self {
+            node,
+            cluster: cluster.into(),
+            secrets,
+            versions: Versions::spoken(),
+            tls,
+            ledger: Arc::default(),
+        })
     }
 
     /// The claim that this node presents when it connects to `target`.

@@ -101,6 +101,8 @@ pub mod path {
     pub const WITNESS: &str = "/witness";
     /// Comparisons of replicas, and the requests of a node whose storage is out of service.
     pub const INTEGRITY: &str = "/integrity";
+    /// Pledges and decisions about commands that cannot be applied.
+    pub const VOID: &str = "/void";
     /// A request from one node's proxy to another's.
     pub const PROXY: &str = "/proxy";
     /// A join request from a node that has the secret but does not know the cluster ID.

@@ -19,6 +19,7 @@ use crate::repair::rejoin::Returning;
 use crate::repair::{conflict, corruption, divergence, refetch, refusal};
 use crate::state_machine::KiwiStateMachine;
 use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
+use crate::voiding::Voiding;
 
 /// A member's opened log and state machine.
 pub(super) struct Opened {
@@ -121,6 +122,7 @@ impl Opened {
         id: NodeId,
         how: &EnrollmentKind,
         peers: &Peers,
+        voiding: &Voiding,
     ) -> Result<Option<Admission>, StartError> {
         if let Some(candidacy) = candidacy {
             return candidacy.admit().await.map(Some);
@@ -134,7 +136,8 @@ impl Opened {
             let returning = Returning { id, data: self.log.data(), last, vote };
             let checks = tokio::join!(
                 returning.check(peers, &members),
-                conflict::check(id, &self.log, peers, &members)
+                conflict::check(id, &self.log, peers, &members),
+                voiding.catch_up(&members)
             );
             if let Err(error) = checks.0.and(checks.1) {
                 refusal::note(&self.data_dir, &error);

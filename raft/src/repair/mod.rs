@@ -8,6 +8,8 @@
 //! | The storage has lost data | by the storage, idle or applying | rebuild from the local snapshot and log | [`rebuild`] |
 //! | The storage is corrupt | by an apply, a [read] or the [scrub] | [quarantine], then rebuild from a peer | [`task`], [`from_peer`] |
 //! | The storage has diverged | by the [comparison] or an operator | quarantine, save its content, rebuild from a peer | [`divergence`], [`task`], [`from_peer`] |
+//! | A command kills the node | at startup, by [`crate::voiding`] | park; void it, or rebuild from a peer that has applied it | [`crate::voiding`] |
+//! | The storage has applied a voided command | when the node learns the decision | as for a divergence | [`overruled`] |
 //! | The storage is too corrupt to open | at startup, by the engine | move it aside, restore the local snapshot | [`refetch`] |
 //! | The snapshot is corrupt | by the [scrub] | take a new one from the storage | [scrub] |
 //! | A snapshot to restore is corrupt or missing | at startup, by [opening] | fetch one from a peer | [`refetch`] |
@@ -30,6 +32,7 @@ pub(crate) mod corruption;
 pub(crate) mod divergence;
 mod from_peer;
 pub(crate) mod log_check;
+pub(crate) mod overruled;
 pub(crate) mod rebuild;
 pub(crate) mod refetch;
 pub(crate) mod refusal;

@@ -150,8 +150,7 @@ impl<'m> Replay<'m> {
             let next = self.applied().map_or(0, |applied| applied.index + 1);
             let end = goal.map_or(next, |goal| goal.index + 1);
             let entries = log.limited_get_log_entries(next, end).await.map_err(Box::new)?;
-            let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut self.mark, &mut self.pieces)?
-            else {
+            let Some(mut prepared) = Prepared::new(entries, &mut self.mark, &mut self.pieces)? else {
                 // A snapshot has arrived meanwhile, and the log below it is gone.
                 let before = self.applied();
                 *self = Self::begin(shared).await?;
@@ -160,6 +159,8 @@ impl<'m> Replay<'m> {
                 }
                 continue;
             };
+            prepared.void(&shared.begin_run(prepared.run.position.index).await)?;
+            let mut run = prepared.run;
             run.batches = run.batches.into_iter().map(Batch::silent).collect();
             match log.space().apply(&*shared.adapter, &run).await {
                 Ok(_) => adapter::failpoint::reached("rebuild-applied"),

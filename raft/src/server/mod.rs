@@ -26,6 +26,7 @@
 //! | `/membership/join` | the cluster's ID and members, for an admitted node; only for callers without a cluster |
 //! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
 //! | `/integrity` | the result of a [request](crate::integrity::Request) that compares or rebuilds a replica |
+//! | `/void` | this node's pledges and decisions about [voided commands](crate::voiding); also served before Raft starts |
 //! | `/witness` | evidence of this node's committed history, for a starting node |
 //! | `/membership/change`, `/membership/transfer` | the affected node's ID; rejected after the deadline in the body |
 //! | `/membership/finalize` | the cluster version, which the leader raises if all members support a newer one |
@@ -70,6 +71,8 @@ use crate::network::wire::{self, Malformed};
 use crate::network::{MAX_IDLE_AGE, path};
 use crate::time::remote_clock::Reading;
 use crate::types::Peer;
+use crate::voiding::Voiding;
+use crate::voiding::ledger::FENCED;
 
 /// The timeout for receiving a request's header, which is also the idle timeout.
 const HEADER_TIMEOUT: Duration = MAX_IDLE_AGE.saturating_mul(2);
@@ -85,6 +88,7 @@ pub(crate) struct Server {
     node: OnceLock<Arc<dyn Inbound>>,
     /// The response to `/introduction` until a node is attached.
     introduction: OnceLock<Introduction>,
+    voiding: OnceLock<Arc<Voiding>>,
 }
 
 /// An error response.
@@ -104,6 +108,7 @@ impl Server {
             elections,
             node: OnceLock::new(),
             introduction: OnceLock::new(),
+            voiding: OnceLock::new(),
         })
     }
 
@@ -115,6 +120,11 @@ impl Server {
     /// Sets the response to `/introduction` for the time before a node is attached. Later calls are ignored.
     pub(crate) fn introduce(&self, introduction: Introduction) {
         let _ = self.introduction.set(introduction);
+    }
+
+    /// Serves `/void`, and the status of a parked node. Later calls are ignored.
+    pub(crate) fn serve_voiding(&self, voiding: Arc<Voiding>) {
+        let _ = self.voiding.set(voiding);
     }
 
     /// Serves peers. Dropping the future closes all connections.
@@ -173,6 +183,17 @@ impl Server {
         if request.method() != Method::POST {
             return Err(Failure(StatusCode::METHOD_NOT_ALLOWED, "only POST is served".to_owned()));
         }
+        if self.credentials.ledger.fences(caller.node, request.uri().path()) {
+            return Err(fenced());
+        }
+        let voiding_at = |path: &str| self.voiding.get().filter(|_| request.uri().path() == path);
+        if let Some(report) = voiding_at(path::STATUS).and_then(|voiding| voiding.status_report()) {
+            return Ok(wire::encode_status(&report).into());
+        }
+        if let Some(voiding) = voiding_at(path::VOID) {
+            let body = read_body(request.into_body(), self.max_body_bytes).await?;
+            return Ok(voiding.answer(caller.node, &body).await.map_err(stopping)?.into());
+        }
         let Some(node) = self.node.get() else {
             if let Some(introduction) =
                 self.introduction.get().filter(|_| request.uri().path() == path::INTRODUCTION)
@@ -193,7 +214,11 @@ impl Server {
         let small = |body| read_body(body, SMALL_BODY_BYTES);
         match head.uri.path() {
             path::SNAPSHOT => {
-                let received = self.receiving.receive(sender, node, body).await;
+                let received = tokio::select! {
+                    biased;
+                    () = self.credentials.ledger.until_fenced(sender) => return Err(fenced()),
+                    received = self.receiving.receive(sender, node, body) => received,
+                };
                 if let Err(error @ ReceiveError::File(_)) = &received {
                     node.alarms().raise(Kind::CatchUpFailed, error);
                 }
@@ -286,6 +311,11 @@ fn switch_to_frames() -> Response<Outgoing> {
 /// The error for requests that arrive before a node is attached.
 fn starting() -> Failure {
     Failure(StatusCode::SERVICE_UNAVAILABLE, "this node is starting".to_owned())
+}
+
+/// The error for a peer that may disagree about voided commands.
+fn fenced() -> Failure {
+    Failure(StatusCode::SERVICE_UNAVAILABLE, FENCED.to_owned())
 }
 
 /// Whether the sender's deadline has passed, or refers to the clock of an earlier process on this node.

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
-use super::{Failure, Server, starting, stopping};
+use super::{Failure, Server, fenced, starting, stopping};
 use crate::health::alarms::Kind;
 use crate::network::frames::RpcKind;
 use crate::network::gate::Caller;
@@ -28,6 +28,9 @@ impl Server {
         body: Bytes,
     ) -> Result<Bytes, Failure> {
         let sender = caller.node;
+        if !self.credentials.ledger.agrees_with(sender) {
+            return Err(fenced());
+        }
         Ok(match question {
             RpcKind::Append => {
                 let bytes = body.len();

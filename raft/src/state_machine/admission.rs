@@ -45,6 +45,16 @@ impl Admission {
         commands as usize - each.take(commands as usize).filter(|is_applied| !is_applied).count()
     }
 
+    /// The number in the entry, from 1, of each command that is left in its batch.
+    pub(super) fn numbers(&self, batch: &Batch) -> Vec<u32> {
+        let each = self.parts.iter().flat_map(|(part, is_applied)| (0..part.commands).map(|_| *is_applied));
+        let numbered = each.chain(std::iter::repeat(true)).zip(1..);
+        numbered
+            .filter_map(|(is_applied, number)| is_applied.then_some(number))
+            .take(batch.count() as usize)
+            .collect()
+    }
+
     /// Delivers the replies for this node's own tickets, and returns the entry's response. With tickets, that has one
     /// item per group: an array of its replies, or null if the group was skipped or delivered here.
     pub(super) fn distribute(self, replies: Vec<Reply>, outstanding: &Outstanding) -> Vec<Reply> {

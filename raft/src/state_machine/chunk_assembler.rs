@@ -118,6 +118,7 @@ impl ChunkAssembler {
         &mut self,
         adapter: &dyn Adapter,
         version: u16,
+        may_speculate: bool,
     ) -> Result<Option<Speculating>, adapter::StorageError> {
         if std::mem::take(&mut self.is_stale) {
             adapter.unstage().await?;
@@ -126,7 +127,7 @@ impl ChunkAssembler {
         for arrived in assembly.take_arrived() {
             adapter.stage(arrived).await?;
         }
-        let Some(whole) = assembly.take_whole(version) else { return Ok(None) };
+        let Some(whole) = assembly.take_whole(version).filter(|_| may_speculate) else { return Ok(None) };
         adapter.speculate(whole).await
     }
 

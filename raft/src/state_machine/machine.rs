@@ -1,7 +1,7 @@
 //! State shared by the state machine, its snapshot builders and the storage rebuilder.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use adapter::Adapter;
 use bytes::Bytes;
@@ -24,6 +24,8 @@ use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
 use crate::types::LogId;
 use crate::version;
+use crate::voiding::Guard;
+use crate::voiding::decision::Void;
 
 /// The applied and snapshot positions of the local storage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,9 +63,19 @@ pub(crate) struct Machine {
     pub(super) awaited: Arc<Awaited>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) attempts: Attempts,
+    /// Set when the state machine becomes part of a member.
+    pub(crate) guard: Arc<OnceLock<Guard>>,
 }
 
 impl Machine {
+    /// Waits until the entries up to `last` may be applied, and returns the voided commands.
+    pub(crate) async fn begin_run(&self, last: u64) -> Vec<Void> {
+        match self.guard.get() {
+            Some(guard) => guard.ledger.begin(last).await,
+            None => Vec::new(),
+        }
+    }
+
     /// Whether the next snapshot is a checkpoint. Otherwise it is a full dump.
     pub(super) fn uses_checkpoints(&self) -> bool {
         let version = AppliedMetadata::of(&self.adapter.applied().position).map(|mark| mark.version);

@@ -177,6 +177,7 @@ impl KiwiStateMachine {
             log: log.clone(),
             history: Arc::clone(&history),
             progress: progress.subscribe(),
+            guard: Arc::default(),
         };
         Ok(Self {
             shared: Arc::new(Machine {
@@ -201,6 +202,7 @@ impl KiwiStateMachine {
                 quarantine,
                 effects: Arc::default(),
                 attempts: attempts::Attempts::default(),
+                guard: Arc::clone(&backup_source.guard),
             }),
             mark,
             pieces,
@@ -320,6 +322,10 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+        if self.shared.quarantine.is_suspended() {
+            // The replay before Raft starts may have skipped entries.
+            return Ok((self.mark.applied, self.mark.membership.clone()));
+        }
         let mark = AppliedMetadata::of(&self.shared.adapter.applied().position);
         let mark = mark.map_err(|error| StorageIOError::read_state_machine(AnyError::error(error)))?;
         Ok((mark.applied, mark.membership))

@@ -1,6 +1,6 @@
 //! Converts committed entries to a run that the adapter can apply.
 
-use adapter::{Batch, Run};
+use adapter::{Batch, Run, StorageError};
 use openraft::EntryPayload;
 
 use super::admission::Admission;
@@ -8,6 +8,10 @@ use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::chunk_assembler::ChunkAssembler;
 use super::history;
 use crate::types::{Entry, LogId, StoredMembership};
+use crate::voiding::decision::Void;
+
+/// Takes the place of a voided command. No release may define it: it must fail without any effect.
+const VOIDED: &[&[u8]] = &[b"(voided by an operator)"];
 
 /// A run, and the metadata needed to map its replies back to entries.
 pub(crate) struct Prepared {
@@ -69,6 +73,29 @@ impl Prepared {
         let position = mark.position()?;
         Ok(Some(Self { run: Run { batches, position }, last, has_batch, admissions, hashes }))
     }
+
+    /// The index of the first entry.
+    pub(super) fn first(&self) -> u64 {
+        (self.last.index + 1).saturating_sub(self.has_batch.len() as u64)
+    }
+
+    /// Substitutes the voided commands. Returns whether one was in an upload, whose staged arguments are then unused.
+    pub(crate) fn void(&mut self, voids: &[Void]) -> Result<bool, StorageError> {
+        let indexes =
+            (self.first()..).zip(&self.has_batch).filter_map(|(index, has_batch)| has_batch.then_some(index));
+        let mut was_uploaded = false;
+        for ((batch, admission), index) in self.run.batches.iter_mut().zip(&self.admissions).zip(indexes) {
+            if voids.iter().any(|void| void.index == index) {
+                let numbers = admission.numbers(batch);
+                let is_voided = |position: u32| {
+                    voids.iter().any(|void| void.covers(index, batch, numbers[position as usize]))
+                };
+                was_uploaded |= batch.upload().is_some();
+                *batch = batch.replace(is_voided, VOIDED)?;
+            }
+        }
+        Ok(was_uploaded)
+    }
 }
 
 /// The commands that an entry applies, if it has any.
@@ -87,4 +114,43 @@ fn commands(
         pieces.discard_staged();
     }
     Ok(Some((batch, admission)))
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter::CommandBuffer;
+
+    use super::*;
+    use crate::dedup::{Ticket, encode_label};
+
+    /// The keys that are left of an entry whose second command is a retry of its first.
+    fn keys_without(void: Void) -> String {
+        let groups = [b"a", b"a", b"b", b"c"].map(|key| {
+            let mut group = CommandBuffer::default();
+            group.push(&[b"INCR", key]);
+            group
+        });
+        let tickets = [1, 1, 2, 3].map(|sequence| Some(Ticket { origin: 1, sequence, floor: 0, since: 3 }));
+        let batch = Batch::wrapped(&encode_label(&groups, &tickets).unwrap(), 0, 9, &groups);
+        let entry = |index, payload| Entry { log_id: LogId { index, ..LogId::default() }, payload };
+        let entries = vec![entry(4, EntryPayload::Blank), entry(5, EntryPayload::Normal(batch))];
+        let mut prepared =
+            Prepared::new(entries, &mut Default::default(), &mut Default::default()).unwrap().unwrap();
+        prepared.void(&[void]).unwrap();
+        let (mut commands, mut args, mut keys) =
+            (prepared.run.batches[0].commands(), Vec::new(), String::new());
+        while commands.next_into(&mut args).unwrap() {
+            keys.push(if args == VOIDED { '-' } else { args[1][0].into() });
+        }
+        keys
+    }
+
+    #[test]
+    fn voiding_counts_skipped_retries_and_keeps_the_other_commands_in_place() {
+        assert_eq!(
+            [0, 1, 2, 3, 4].map(|number| keys_without(Void::new(5, 9, number))),
+            ["---", "-bc", "abc", "a-c", "ab-"]
+        );
+        assert_eq!([Void::new(4, 9, 0), Void::new(5, 8, 0)].map(keys_without), ["abc"; 2]);
+    }
 }

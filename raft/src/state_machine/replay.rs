@@ -13,6 +13,7 @@ use super::prepared::Prepared;
 use crate::apply::parts;
 use crate::backup::Point;
 use crate::types::Entry;
+use crate::voiding::decision::Void;
 
 /// Why entries cannot be replayed.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +31,7 @@ pub struct Replay {
     adapter: Arc<dyn Adapter>,
     mark: AppliedMetadata,
     pieces: ChunkAssembler,
+    voids: Vec<Void>,
 }
 
 impl Replay {
@@ -37,7 +39,13 @@ impl Replay {
     pub fn new(adapter: Arc<dyn Adapter>) -> Result<Self, ReplayError> {
         let mark = AppliedMetadata::of(&adapter.applied().position)?;
         crate::version::check(mark.version).map_err(MarkError::from)?;
-        Ok(Self { adapter, mark, pieces: ChunkAssembler::default() })
+        Ok(Self { adapter, mark, pieces: ChunkAssembler::default(), voids: Vec::new() })
+    }
+
+    /// Skips the commands that the cluster has voided.
+    #[must_use]
+    pub fn without(self, voids: Vec<Void>) -> Self {
+        Self { voids, ..self }
     }
 
     /// The index and running hash of the last applied entry.
@@ -47,7 +55,7 @@ impl Replay {
 
     /// Applies the next entries.
     pub async fn apply(&mut self, entries: Vec<Entry>) -> Result<(), ReplayError> {
-        if let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut self.mark, &mut self.pieces)? {
+        if let Some(Prepared { mut run, .. }) = self.prepare(entries)? {
             run.batches = run.batches.into_iter().map(Batch::silent).collect();
             parts::apply_all(&*self.adapter, &run, |start| self.adapter.apply(parts::rest(&run, start)))
                 .await?;
@@ -57,7 +65,7 @@ impl Replay {
 
     /// Applies only the first `commands` of the next entry, counted as [`EntryCommands`] does. Nothing may follow.
     pub async fn apply_part(&mut self, entry: Entry, commands: u32) -> Result<(), ReplayError> {
-        let prepared = Prepared::new(vec![entry], &mut self.mark, &mut self.pieces)?;
+        let prepared = self.prepare(vec![entry])?;
         let Some(Prepared { mut run, admissions, .. }) = prepared else { return Ok(()) };
         for (batch, admission) in run.batches.iter_mut().zip(&admissions) {
             let kept = batch.retain(std::iter::repeat_n(true, admission.applied_among_first(commands)))?;
@@ -65,6 +73,14 @@ impl Replay {
         }
         self.adapter.apply(run).await?;
         Ok(())
+    }
+
+    fn prepare(&mut self, entries: Vec<Entry>) -> Result<Option<Prepared>, ReplayError> {
+        let Some(mut prepared) = Prepared::new(entries, &mut self.mark, &mut self.pieces)? else {
+            return Ok(None);
+        };
+        prepared.void(&self.voids)?;
+        Ok(Some(prepared))
     }
 
     /// The origin for a snapshot of the storage.

@@ -3,13 +3,15 @@
 use std::sync::atomic::Ordering;
 
 use adapter::effect_hash::BatchHash;
-use adapter::{Run, running_digest};
-use openraft::{AnyError, StorageIOError};
+use adapter::{Batch, Run, running_digest};
+use openraft::{AnyError, RaftLogReader, StorageIOError};
 use tokio::time::Instant;
 
 use super::KiwiStateMachine;
+use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
 use crate::apply::parts::AppliedRun;
+use crate::node::opening::index_after;
 use crate::repair::rebuild::{self, RebuildError};
 use crate::types::{Entry, LogId, Replies, StorageError};
 
@@ -32,18 +34,19 @@ impl KiwiStateMachine {
         let prepared = Prepared::new(entries, &mut self.mark, &mut self.pieces);
         let unprepared =
             |error| StorageError::from(StorageIOError::write_state_machine(AnyError::error(error)));
-        let Some(Prepared { mut run, last, has_batch, admissions, hashes }) = prepared.map_err(unprepared)?
-        else {
-            return Ok(());
-        };
+        let Some(mut prepared) = prepared.map_err(unprepared)? else { return Ok(()) };
+        let (first, last) = (prepared.first(), prepared.last);
+        let failed = |error: AnyError| StorageError::from(StorageIOError::apply(last, error));
+        let voids = self.void(&mut prepared).await.map_err(|error| failed(AnyError::new(&error)))?;
+        let Prepared { mut run, has_batch, admissions, hashes, .. } = prepared;
         let awaited = &self.shared.awaited;
         let batches = run.batches.into_iter().zip(&admissions);
         run.batches = batches.map(|(batch, admission)| awaited.mark(batch, admission.tickets())).collect();
-        let failed = |error: AnyError| StorageError::from(StorageIOError::apply(last, error));
         let (expected, began) = (run.batches.len(), Instant::now());
         let _running = self.shared.busy.begin();
         self.shared.watermark.raise(last.index);
-        let applied = match self.execute(&run).await.map_err(|error| failed(AnyError::new(&error)))? {
+        let executed = self.execute(&run, (first, last), voids).await;
+        let applied = match executed.map_err(|error| failed(AnyError::new(&error)))? {
             Executed::Applied(applied) if applied.replies.len() != expected => {
                 let error = format!(
                     "the storage returned {} lists of replies for {expected} batches",
@@ -82,7 +85,37 @@ impl KiwiStateMachine {
         Ok(())
     }
 
-    async fn execute(&self, run: &Run) -> Result<Executed, RebuildError> {
+    /// Substitutes the voided commands of a run that will be executed. Returns the number of known decisions.
+    async fn void(&mut self, prepared: &mut Prepared) -> Result<usize, adapter::StorageError> {
+        if self.shared.quarantine.is_suspended() {
+            return Ok(0);
+        }
+        let voids = self.shared.begin_run(prepared.last.index).await;
+        if prepared.void(&voids)? {
+            self.pieces.discard_staged();
+        }
+        Ok(voids.len())
+    }
+
+    /// The commands that the next entry would apply, and their numbers in it.
+    pub(crate) async fn next_commands(&self) -> Result<Option<(Batch, Vec<u32>)>, RebuildError> {
+        let (mut mark, mut log) = (self.mark.clone(), self.shared.log.clone());
+        let mut chunks = ChunkAssembler::of(&mark, &log).await.map_err(Box::new)?;
+        let next = index_after(mark.applied);
+        let entries = log.try_get_log_entries(next..=next).await.map_err(Box::new)?;
+        Ok(Prepared::new(entries, &mut mark, &mut chunks)?.and_then(|mut prepared| {
+            let batch = prepared.run.batches.pop()?;
+            let numbers = prepared.admissions.pop()?.numbers(&batch);
+            Some((batch, numbers))
+        }))
+    }
+
+    async fn execute(
+        &self,
+        run: &Run,
+        entries: (u64, LogId),
+        voids: usize,
+    ) -> Result<Executed, RebuildError> {
         let shared = &self.shared;
         loop {
             if shared.quarantine.is_suspended() {
@@ -91,7 +124,12 @@ impl KiwiStateMachine {
             if run.position.index < shared.restored.load(Ordering::Acquire) {
                 return Ok(Executed::Superseded);
             }
-            let recovered = match shared.log.space().apply(&*shared.adapter, run).await {
+            let applying = shared.log.space().apply(&*shared.adapter, run);
+            let applied = match shared.guard.get() {
+                Some(guard) => guard.monitor.watch(&*shared.adapter, entries, voids, applying).await,
+                None => applying.await,
+            };
+            let recovered = match applied {
                 Ok(applied) => return Ok(Executed::Applied(applied)),
                 Err(adapter::StorageError::Lost(reason)) => rebuild::rebuild(shared, &reason).await,
                 Err(error) => Err(error.into()),
@@ -118,7 +156,10 @@ impl KiwiStateMachine {
         if self.shared.quarantine.is_suspended() {
             return Ok(());
         }
-        match self.pieces.stage(&*self.shared.adapter, self.mark.version).await {
+        // Speculation may have killed the last process, and a death there cannot be traced.
+        let upload = self.mark.upload.zip(self.shared.guard.get());
+        let is_replayed = upload.is_some_and(|(upload, guard)| guard.monitor.is_replayed(upload.first.index));
+        match self.pieces.stage(&*self.shared.adapter, self.mark.version, !is_replayed).await {
             Ok(Some(speculating)) => self.shared.busy.speculate(speculating),
             Ok(None) => {}
             Err(error) => self.shared.suspend_if_corrupt(error.into(), &self.mark)?,

@@ -3,7 +3,7 @@
 use adapter::Batch;
 use adapter::keyspace::MAX_DATABASES;
 use clap::ArgMatches;
-use raft::backup::EntryCommands;
+use raft::backup::{EntryCommands, Void};
 
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
@@ -33,7 +33,7 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
                     let batch =
                         commands.of(entry).map_err(Failure::because(format_args!("entry {index}")))?;
                     if let Some(batch) = batch.filter(|_| time_ms >= since) {
-                        print(&batch, index, time_ms, wanted)?;
+                        print(&batch, index, time_ms, wanted, &catalog.voids)?;
                     }
                 }
             }
@@ -41,7 +41,7 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
     }
 }
 
-fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8]) -> Result<(), Failure> {
+fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8], voids: &[Void]) -> Result<(), Failure> {
     let contains = |arg: &&[u8]| arg.windows(wanted.len()).any(|part| part.eq_ignore_ascii_case(wanted));
     let (mut commands, mut args, mut number) = (batch.commands(), Vec::new(), 0);
     while commands.next_into(&mut args).map_err(Failure::because(format_args!("entry {index}")))? {
@@ -50,7 +50,13 @@ fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8]) -> Result<(), F
         // The other databases hold the cluster's own state.
         if database < MAX_DATABASES && (wanted.is_empty() || args.iter().any(contains)) {
             let shown: Vec<&[u8]> = args.iter().copied().map(without_password_hash).collect();
-            println!("{index}:{number} {} db{database} {}", utc::rfc3339(time_ms), redacted::line(&shown));
+            let note =
+                if voids.iter().any(|void| void.covers(index, batch, number)) { " (voided)" } else { "" };
+            println!(
+                "{index}:{number} {} db{database} {}{note}",
+                utc::rfc3339(time_ms),
+                redacted::line(&shown)
+            );
         }
     }
     Ok(())

@@ -10,6 +10,7 @@ mod health;
 mod members;
 mod users;
 mod version;
+mod void;
 
 use std::time::{Duration, Instant};
 
@@ -120,6 +121,7 @@ pub(super) fn command() -> Command {
             Command::new("detach")
                 .about("Make a node's storage usable on its own, and stop using it; stop all writers first"),
         )
+        .subcommand(void::command())
         .subcommand(Command::new("leave").about("Make a node leave its cluster"))
         .subcommand(
             Command::new("add")
@@ -187,6 +189,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             )
         }
         "version" => version::run(&call),
+        "void" => void::run(&call),
         "detach" => detach::run(&call),
         "leave" => call.change(&["RAFT.CLUSTER", "LEAVE"], "the node has left its cluster"),
         "add" => add(&call, &["RAFT.NODE", "ADD", &id, call.text("node")]),

@@ -9,7 +9,7 @@ mod service;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use adapter::Adapter;
@@ -37,6 +37,7 @@ use crate::repair::replacement;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{Members, NodeId, Peer};
 use crate::version;
+use crate::voiding::Voiding;
 
 /// The timeout of a join request to one seed, which forwards it to the leader to be committed.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
@@ -96,6 +97,8 @@ pub(super) struct NodeLifecycle {
     /// Cancels the attempt to become a member.
     closing: CancellationToken,
     member: OnceLock<Arc<Member>>,
+    /// Belongs to the member, and exists before it.
+    voiding: Mutex<Weak<Voiding>>,
     proxies: Arc<Proxies>,
     /// Serializes attempts to become a member.
     turn: tokio::sync::Mutex<()>,
@@ -174,10 +177,7 @@ impl NodeLifecycle {
         enrollment: Enrollment,
         listener: PeerListener,
     ) -> Result<Arc<Member>, StartError> {
-        let start = |enrollment, listener| {
-            let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
-            Member::start(self.config.clone(), enrollment, adapter, listener, proxies, self.backups.clone())
-        };
+        let start = |enrollment, listener| self.start_once(enrollment, listener);
         let refusal = match start(enrollment, listener.clone()).await {
             Err(error) if replacement::may_cure(&error) && self.may_rejoin() => error,
             started => return started,
@@ -197,6 +197,33 @@ impl NodeLifecycle {
                 Err(refusal)
             }
         }
+    }
+
+    async fn start_once(
+        &self,
+        enrollment: Enrollment,
+        listener: PeerListener,
+    ) -> Result<Arc<Member>, StartError> {
+        let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
+        let publish = |voiding| *self.voiding.lock().unwrap_or_else(PoisonError::into_inner) = voiding;
+        Member::start(
+            self.config.clone(),
+            enrollment,
+            adapter,
+            listener,
+            proxies,
+            self.backups.clone(),
+            &publish,
+        )
+        .await
+    }
+
+    fn voiding(&self) -> Option<Arc<Voiding>> {
+        self.voiding.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
+    }
+
+    fn parked_status(&self) -> Option<NodeStatus> {
+        self.voiding()?.status()
     }
 
     fn may_rejoin(&self) -> bool {
@@ -228,6 +255,7 @@ impl NodeLifecycle {
             arriving,
             closing: CancellationToken::new(),
             member: OnceLock::new(),
+            voiding: Mutex::default(),
             proxies: Arc::default(),
             turn: tokio::sync::Mutex::default(),
             joining: AtomicUsize::new(0),
@@ -421,11 +449,7 @@ impl NodeLifecycle {
             cluster = enrollment.cluster_id,
             "this node is entering a cluster"
         );
-        let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
-        let member =
-            Member::start(self.config.clone(), enrollment, adapter, listener, proxies, self.backups.clone())
-                .await;
-        let member = match member {
+        let member = match self.start_once(enrollment, listener).await {
             Ok(member) => member,
             Err(error) => {
                 // If this fails too, peers see the node as unreachable.
@@ -465,6 +489,9 @@ impl NodeLifecycle {
     }
 
     fn unclustered_status(&self) -> NodeStatus {
+        if let Some(status) = self.parked_status() {
+            return status;
+        }
         let config = self.config.load();
         let (id, cluster_id, role) = match &self.arriving {
             Some(arriving) => (arriving.id, arriving.cluster_id.clone(), Role::Starting),

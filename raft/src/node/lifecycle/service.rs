@@ -15,7 +15,7 @@ use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
-use crate::handle::{AdminService, BackupService, DataService, Lead};
+use crate::handle::{AdminService, BackupService, DataService, Lead, VoidTarget, Voided};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::proxies::{Proxies, Unanswered};
@@ -156,8 +156,15 @@ impl AdminService for NodeLifecycle {
         }
     }
 
+    fn void(&self, target: VoidTarget, force: bool) -> Boxed<'_, Result<Voided, ChangeError>> {
+        Box::pin(async move { self.voiding().ok_or_else(|| self.absent_change())?.void(target, force).await })
+    }
+
     fn health_view(&self) -> HealthView {
-        self.member.get().map_or_else(HealthView::default, |member| member.health_view())
+        match self.member.get() {
+            Some(member) => member.health_view(),
+            None => self.voiding().and_then(|voiding| voiding.health_view()).unwrap_or_default(),
+        }
     }
 
     fn publish_metrics(&self) {
@@ -187,7 +194,10 @@ impl AdminService for NodeLifecycle {
                 let mut all = self.arriving.as_ref().map_or_else(Vec::new, |arriving| arriving.known.clone());
                 all.push(me);
                 all.sort_by_key(|member| member.id);
-                Box::pin(std::future::ready(all))
+                Box::pin(async {
+                    let Some(voiding) = self.voiding() else { return all };
+                    voiding.member_statuses().await.unwrap_or(all)
+                })
             }
         }
     }

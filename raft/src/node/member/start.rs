@@ -1,6 +1,6 @@
 //! Starts a member: opens its data, waits for admission to the cluster and starts Raft.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use adapter::{Adapter, MemberIdentity};
@@ -31,12 +31,15 @@ use crate::server::Server;
 use crate::server::inbound::Inbound;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
+use crate::voiding::Voiding;
+use crate::voiding::ledger::Ledger;
 
 /// The maximum body of a request with commands or entries. It exceeds the largest client command, and so the largest
 /// entry. Not configurable, because every member must accept what any member accepts.
 const MAX_BODY_BYTES: usize = (4 << 30) + (1 << 20);
 
 impl Member {
+    /// `publish` receives the part that answers operators while the start waits before an entry.
     pub(crate) async fn start(
         live: Live,
         Enrollment { id, cluster_id, how }: Enrollment,
@@ -44,16 +47,23 @@ impl Member {
         listener: PeerListener,
         proxies: Arc<Proxies>,
         backups: Backups,
+        publish: &(dyn Fn(Weak<Voiding>) + Sync),
     ) -> Result<Arc<Self>, StartError> {
         let config = &ClusterConfig::clone(&live.load());
-        let credentials = Credentials::of(&live, id, &cluster_id)?;
+        let ledger = Ledger::open(&config.node.data_dir, adapter.applied().position.index)?;
+        let credentials =
+            Credentials { ledger: Arc::clone(&ledger), ..Credentials::of(&live, id, &cluster_id)? };
         let peers = Peers::new(credentials.clone(), how.places());
         let elections = Elections::configured(&config.raft);
         let server = Server::new(credentials, MAX_BODY_BYTES, Arc::clone(&elections));
+        let voiding = Voiding::new(id, live.clone(), peers.clone(), ledger);
+        server.serve_voiding(Arc::clone(&voiding));
+        publish(Arc::downgrade(&voiding));
         let listening_at = listener.local_addr().ok();
         let serving = spawn(Arc::clone(&server).run(listener));
 
         let mut opened = Opened::open(config, (id, &cluster_id, &how), Arc::clone(&adapter), &peers).await?;
+        let monitor = voiding.attach(&opened.state_machine, &opened.log).await?;
         adapter.listeners().hash_effects(config.raft.compare_effects);
         backups.attach(&mut opened.log, opened.state_machine.backup_source());
         let beginning = opened.beginning(&how);
@@ -61,8 +71,11 @@ impl Member {
         if let (Some(_), Some(beginning)) = (&candidacy, &beginning) {
             server.introduce(opened.introduction(beginning.clone()));
         }
-        let admission = opened.await_admission(candidacy.as_ref(), id, &how, &peers).await;
+        let admission = opened.await_admission(candidacy.as_ref(), id, &how, &peers, &voiding).await;
         let admission = admission.inspect_err(|_| corruption::note_if_log_corrupt(config, &opened.log))?;
+        let agreeing = spawn(Arc::clone(&voiding).run());
+        let passed = Box::pin(voiding.pass_crash(&monitor, &mut opened.state_machine, &mut opened.log)).await;
+        passed.inspect_err(|_| corruption::note_if_log_corrupt(config, &opened.log))?;
         if matches!(admission, Some(Admission::Form(_))) {
             founding::note(&config.node.data_dir)?;
         }
@@ -95,6 +108,7 @@ impl Member {
             .await
             .inspect_err(|_| corruption::note_if_log_corrupt(config, &log))
             .map_err(StartError::raft)?;
+        voiding.follow(&raft);
         let clock = LogClock::of_member(adapter.applied().now_ms);
         let health = HealthMonitor::new(
             config,
@@ -143,7 +157,7 @@ impl Member {
         member.spawn_checks();
         let own = MemberIdentity { node: id, directory: Some(member.replica.log.data().0) };
         member.replica.adapter.join(Arc::new(Access { own, replica: Arc::downgrade(&member.replica) }));
-        member.tasks().push(spawn(rebuilder.run()));
+        member.tasks().extend([spawn(rebuilder.run()), agreeing]);
         if config.cluster.size > 0 {
             let leadership = member.replica.leadership.clone();
             let has_leader = move || leadership.leader().is_some();
