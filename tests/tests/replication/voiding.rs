@@ -1,1 +1,332 @@
-//! A command that cannot be applied, and voiding it.
+//! Commands that kill every node that applies them: parking, `ctl void`, and what must agree with the decision.
+
+use std::process::{Command, Output};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use redis::Connection;
+use serde_json::Value;
+use tempfile::TempDir;
+use tests::ask::{ask, wait_for, words};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary, release};
+use tests::engine::{self, Engine};
+use tests::http;
+use tests::process::memory;
+use tests::solo::Solo;
+
+const PARKED: &str = "this node is parked";
+const PASSWORD: &str = "the-password";
+/// The supervisor kills a node with more resident memory, as a cgroup would.
+const MEMORY_CAP: u64 = 400 << 20;
+
+/// Starts a cluster in which the planted faults strike the `victims`.
+fn start(engines: &[Engine], victims: &[usize], settings: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::prepare(engines, settings).with_http();
+    cluster.nodes.iter_mut().for_each(|node| node.set("listen.password", PASSWORD));
+    for victim in victims {
+        cluster.nodes[*victim].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
+    }
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    cluster
+}
+
+/// Sends a command between two harmless ones, in one entry, without waiting for the reply.
+fn plant(connection: &mut Connection, command: redis::Cmd) {
+    let mut entry = redis::pipe();
+    entry.atomic().add_command(words("INCR before")).add_command(command).add_command(words("INCR after"));
+    connection.send_packed_command(&entry.get_packed_pipeline()).unwrap();
+}
+
+/// Restarts the nodes that die, until `is_done`, which also receives the number of deaths.
+fn supervise(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster, usize) -> bool) {
+    let (deadline, mut deaths) = (Instant::now() + 4 * WAIT_TIMEOUT, 0);
+    while !is_done(cluster, deaths) {
+        assert!(Instant::now() < deadline, "waited for {what}, through {deaths} deaths");
+        for node in running(cluster) {
+            match memory(cluster.pid(node), "VmRSS") {
+                Some(bytes) if bytes <= MEMORY_CAP => continue,
+                Some(_) => cluster.kill(node),
+                None => assert_ne!(cluster.wait_for_end(node), Some(0)),
+            }
+            deaths += 1;
+            cluster.launch(node);
+        }
+        sleep(Duration::from_millis(10));
+    }
+}
+
+fn running(cluster: &Cluster) -> Vec<usize> {
+    (0..cluster.nodes.len()).filter(|node| cluster.runs(*node)).collect()
+}
+
+fn alarm(cluster: &Cluster, node: usize) -> Option<String> {
+    cluster.status(node)?.alarms.into_iter().find(|alarm| alarm.is_parked()).map(|alarm| alarm.detail)
+}
+
+/// Waits until the deaths have ended: each node is parked, or has no majority with which to reach the entry. Returns a
+/// parked node, and the position that it names.
+fn until_parked(cluster: &mut Cluster) -> (usize, String) {
+    let is_parked = |cluster: &Cluster, node: usize| cluster.log(node).contains(PARKED);
+    supervise(cluster, "the nodes to park", |cluster, _| {
+        let rest: Vec<usize> =
+            running(cluster).into_iter().filter(|node| !is_parked(cluster, *node)).collect();
+        let is_idle = |node: &usize| {
+            cluster
+                .status(*node)
+                .is_some_and(|own| own.term > 0 && own.leader.is_none() && own.busy.duration().is_none())
+        };
+        rest.len() <= cluster.nodes.len() / 2 && rest.iter().all(is_idle)
+    });
+    let node = running(cluster).into_iter().find(|node| is_parked(cluster, *node)).unwrap();
+    let alarm = alarm(cluster, node).unwrap();
+    (node, alarm.split_once(" command ").unwrap().1.split(' ').next().unwrap().to_owned())
+}
+
+fn run(line: &str) -> Output {
+    Command::new(binary()).args(line.split(' ')).env("RAFT_PROXY_LISTEN_PASSWORD", PASSWORD).output().unwrap()
+}
+
+fn ctl(cluster: &Cluster, node: usize, line: &str) -> Output {
+    run(&format!("ctl --json --addr 127.0.0.1:{} {line}", cluster.nodes[node].port))
+}
+
+fn json(output: Output) -> Value {
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn assert_fails(output: Output, reason: &str) {
+    assert!(!output.status.success() && format!("{output:?}").contains(reason), "{reason}: {output:?}");
+}
+
+/// Checks that every node has applied the harmless commands once, and has this value at the planted command's key.
+fn assert_content(cluster: &Cluster, value: Option<&str>) {
+    cluster.leader();
+    for node in running(cluster) {
+        let read: (u64, Option<String>, u64) =
+            ask(&mut cluster.connect(node), "MGET before hidden-key after").unwrap();
+        assert_eq!(read, (1, value.map(str::to_owned), 1));
+    }
+    cluster.assert_equal_digests();
+}
+
+fn restart_all(cluster: &mut Cluster) {
+    running(cluster).into_iter().for_each(|node| cluster.kill(node));
+    cluster.launch_all();
+}
+
+/// Three members, on all available engines.
+fn mixed_engines() -> Vec<Engine> {
+    engine::all().into_iter().cycle().take(3).collect()
+}
+
+fn a_planted_fault_is_voided(engines: &[Engine], fault: &str, settings: &[(&str, &str)]) {
+    let mut cluster = start(engines, &Vec::from_iter(0..engines.len()), settings);
+    let mut client = cluster.connect(cluster.leader());
+    for (user, rights) in [("operator", "+@all"), ("app", "+@all -@admin")] {
+        let () = ask(&mut client, &format!("ACL SETUSER {user} on >{PASSWORD} ~* {rights}")).unwrap();
+    }
+    cluster.settle();
+    let () = ask(&mut client, &format!("AUTH app {PASSWORD}")).unwrap();
+    plant(&mut client, words(&format!("SET hidden-key {fault}")));
+    let (node, position) = until_parked(&mut cluster);
+
+    let named = format!("in command {position} (SET by user app)");
+    wait_for("the probe", || {
+        http::get(cluster.http(node), "/readyz?verbose").body.contains("[!]parked critical")
+    });
+    assert_eq!(["/livez", "/readyz"].map(|path| http::get(cluster.http(node), path).status), [200, 503]);
+    let shown = running(&cluster)
+        .into_iter()
+        .map(|node| format!("{:?}", ctl(&cluster, node, "--user operator health")));
+    for text in shown.chain([cluster.log(node)]) {
+        assert!(text.contains(&named) && !text.contains("hidden-key") && !text.contains(fault), "{text}");
+    }
+    assert_fails(ctl(&cluster, node, &format!("--user app void {position}")), "NOPERM");
+    assert_fails(ctl(&cluster, node, &format!("void {position}00")), "applies no command");
+    assert_fails(ctl(&cluster, node, "void 999999"), "no reachable member is parked");
+
+    let voided = json(ctl(&cluster, engines.len() - 1, &format!("--user operator void {position}")));
+    let saved =
+        [words("SELECT 0"), words(&format!("SET hidden-key {fault}"))].map(|call| call.get_packed_command());
+    assert_eq!(std::fs::read(voided["path"].as_str().unwrap()).unwrap(), saved.concat());
+    assert_content(&cluster, None);
+    assert_fails(ctl(&cluster, node, &format!("void {position}")), "is voided already");
+    restart_all(&mut cluster);
+    assert_content(&cluster, None);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_panic_is_voided() {
+    a_planted_fault_is_voided(&mixed_engines(), "fault:panic", &[]);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn an_endless_loop_is_voided() {
+    a_planted_fault_is_voided(&mixed_engines(), "fault:loop", &[("raft.apply_timeout", "1s")]);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_stack_overflow_is_voided_on_an_only_member() {
+    engine::on_each(|engine| a_planted_fault_is_voided(&[engine], "fault:overflow", &[]));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn an_abort_in_a_chunked_write_is_voided_also_for_new_members_and_rebuilt_storages() {
+    let mut cluster = start(&engine::all()[engine::all().len() - 1..], &[0], &[]);
+    let mut client = cluster.connect(0);
+    plant(&mut client, words(&format!("MSET large {} hidden-key fault:abort", "x".repeat(3 << 20))));
+    let (_, position) = until_parked(&mut cluster);
+    cluster.stop(0);
+    cluster.launch(0);
+    wait_for("the node to park again", || alarm(&cluster, 0).is_some());
+    json(ctl(&cluster, 0, &format!("void {position}")));
+    assert_content(&cluster, None);
+
+    if cluster.nodes[0].engine.is_kiwi() {
+        cluster.settle();
+        let () = ask(&mut cluster.kiwi(0).connect(), "FLUSHALL").unwrap();
+        wait_for("a rebuild from the log", || cluster.log(0).contains("the storage has been rebuilt"));
+    }
+    let new = cluster.add(Engine::Embedded);
+    let seed = format!("127.0.0.1:{}", cluster.nodes[0].raft_port);
+    cluster.nodes[new].set("cluster.join", &seed);
+    cluster.launch(new);
+    assert_content(&cluster, None);
+}
+
+/// Has node 0 apply a command that kills the others, and returns its index.
+fn apply_on_the_survivor(cluster: &Cluster) -> u64 {
+    let mut client = cluster.connect(0);
+    if cluster.leader() != 0 {
+        let () = ask(&mut client, "RAFT.TRANSFER_LEADER 1").unwrap();
+    }
+    plant(&mut client, words("SET hidden-key fault:abort"));
+    let replies = [(); 5].map(|()| client.recv_response().unwrap());
+    assert!(matches!(replies[4], redis::Value::Array(_)), "{replies:?}");
+    ask(&mut client, "RAFT.TOKEN").unwrap()
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_command_that_a_member_has_applied_stands_and_the_others_are_rebuilt() {
+    let mut cluster = start(&mixed_engines(), &[1, 2], &[]);
+    let index = apply_on_the_survivor(&cluster);
+    assert_fails(ctl(&cluster, 0, &format!("void {index} --force")), "node 1 has applied entry");
+    supervise(&mut cluster, "the rebuilds", |cluster, _| {
+        [1, 2]
+            .iter()
+            .all(|node| cluster.log(*node).contains("rebuilt from a member that has applied the entry"))
+    });
+    assert_content(&cluster, Some("fault:abort"));
+    restart_all(&mut cluster);
+    assert_content(&cluster, Some("fault:abort"));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn an_absent_member_that_had_applied_it_and_the_archive_follow_the_decision() {
+    let archive = TempDir::new().unwrap();
+    let destination = archive.path().to_str().unwrap();
+    let settings = [("backup.destination", destination), ("backup.log_interval", "100ms")];
+    let mut cluster = start(&Vec::from_iter(mixed_engines().into_iter().rev()), &[1, 2], &settings);
+    let archived = |cluster: &Cluster, node| {
+        let info: redis::InfoDict = ask(&mut cluster.connect(node), "INFO backup").unwrap();
+        info.get::<u64>("backup_archived_index").unwrap()
+    };
+    wait_for("a backup", || archived(&cluster, cluster.leader()) > 0);
+    apply_on_the_survivor(&cluster);
+    cluster.stop(0);
+    let (node, position) = until_parked(&mut cluster);
+    assert_fails(ctl(&cluster, node, &format!("void {position}")), "the nodes [1] are down");
+    assert_eq!(json(ctl(&cluster, node, &format!("void {position} --force")))["absent"][0], 1);
+    assert_content(&cluster, None);
+
+    cluster.launch(0);
+    wait_for("the rebuild", || cluster.log(0).contains("the storage has been rebuilt"));
+    assert_content(&cluster, None);
+
+    let (index, digest): (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
+    wait_for("the archive", || archived(&cluster, cluster.leader()) >= index);
+    let file = cluster.dir().join("exported");
+    let export = format!(
+        "archive export {} --json --to-index {index} --backup-destination {destination}",
+        file.display()
+    );
+    assert_eq!(json(run(&export))["digest"], digest);
+    let listed = run(&format!("archive log --backup-destination {destination}")).stdout;
+    let listed = String::from_utf8(listed).unwrap();
+    let marked: Vec<_> = listed.lines().filter(|line| line.ends_with("(voided)")).collect();
+    assert!(marked.len() == 1 && marked[0].starts_with(&position), "{listed}");
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_node_that_is_killed_repeatedly_on_a_harmless_entry_resumes_by_itself() {
+    let mut cluster = start(&[Engine::Embedded; 3], &[], &[]);
+    cluster.stop(2);
+    let mut client = cluster.connect(cluster.leader());
+    let () = ask(&mut client, "MSET before 1 after 1").unwrap();
+    cluster.nodes[2].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
+    // An abort leaves the same traces as `kill -9` during the command.
+    let () = ask(&mut client, "SET hidden-key fault:abort").unwrap();
+    for _ in 0..4 {
+        cluster.launch(2);
+        assert_eq!(cluster.wait_for_end(2), None);
+    }
+    cluster.nodes[2].environment.clear();
+    cluster.launch(2);
+    assert_content(&cluster, Some("fault:abort"));
+    assert!(cluster.log(2).contains(PARKED) && !cluster.log(2).contains("rebuilt"));
+}
+
+#[test]
+fn a_standalone_node_ends_an_endless_loop_and_restarts_without_it() {
+    let mut node = Solo::prepare(&[("raft.apply_timeout", "1s")]).env("PLANT_FAULTS", "1");
+    node.launch();
+    node.wait();
+    node.client().check(&[("SET kept 1", "+OK")]);
+    let mut client = tests::ask::connect(node.port);
+    plant(&mut client, words("SET hidden-key fault:loop"));
+    assert!(!node.wait_for_exit().success() && node.log().contains("exceeded raft.apply_timeout"));
+    node.launch();
+    node.wait();
+    node.client().check(&[("EXISTS kept", ":1"), ("EXISTS before hidden-key after", ":0")]);
+}
+
+#[test]
+#[ignore = "make test-upgrade: needs an earlier release"]
+fn a_cluster_that_release_a5319ab_left_in_a_crash_loop_is_rescued() {
+    let mut cluster = Cluster::prepare(&mixed_engines(), &[]);
+    for node in &mut cluster.nodes {
+        node.program = Some(release("a5319ab"));
+        node.set("listen.password", PASSWORD);
+    }
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let mut client = cluster.connect(cluster.leader());
+    let () = ask(&mut client, &format!("SET v1 {}", "x".repeat(1 << 20))).unwrap();
+    let () = ask(&mut client, &format!("RPUSH l{}", " 1".repeat(3000))).unwrap();
+    plant(&mut client, words("SORT l GET v*"));
+    supervise(&mut cluster, "a crash loop", |_, deaths| deaths >= 9);
+
+    for node in 0..3 {
+        cluster.kill(node);
+        cluster.nodes[node].program = None;
+    }
+    cluster.launch_each();
+    let (node, position) = until_parked(&mut cluster);
+    assert!(alarm(&cluster, node).unwrap().contains("(SORT by user default)"));
+    assert_eq!(cluster.status(node).unwrap().cluster_version, 6);
+    json(ctl(&cluster, node, &format!("void {position}")));
+    assert_content(&cluster, None);
+    json(ctl(&cluster, node, "version --finalize"));
+    restart_all(&mut cluster);
+    assert_content(&cluster, None);
+    cluster.wait_for_newest_version();
+}

@@ -40,6 +40,7 @@ const VERBS: &[(&str, &str)] = &[
     ("promote 9", "RAFT.NODE PROMOTE"),
     ("demote 9", "RAFT.NODE DEMOTE"),
     ("detach", "RAFT.NODE DETACH"),
+    ("void 999999", "RAFT.NODE VOID"),
     ("transfer 9", "RAFT.TRANSFER_LEADER"),
     ("user add app", "ACL USERS"),
     ("user list", "ACL LIST"),
