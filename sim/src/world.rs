@@ -41,6 +41,8 @@ pub(crate) struct Slot {
     process: Option<Process>,
     /// Whether a fault allows the process to exit.
     pub(crate) may_exit: bool,
+    /// Whether a fault makes its replica differ.
+    pub(crate) may_diverge: bool,
     /// Why the last process exited, if it did so by itself.
     pub(crate) exit: Option<String>,
 }
@@ -75,11 +77,12 @@ impl World {
                 disk: Arc::new(Disk::new(directory.join((slot + 1).to_string()), latency, random.random())),
                 uptime: Duration::from_secs(random.random_range(10..1_000_000)),
                 clock_ahead_ms: AtomicI64::new(0),
+                is_vulnerable: false.into(),
                 bug,
             });
             ledger.add(&machine.disk);
             let config = node::founder(&config, &machine);
-            Slot { machine, config, process: None, may_exit: false, exit: None }
+            Slot { machine, config, process: None, may_exit: false, may_diverge: false, exit: None }
         };
         let slots = (0..MACHINES).map(slot).collect();
         let (cluster, clients) = (Arc::new(Cluster::new(Arc::clone(&trace))), scheduler::runtime(seed)?);
@@ -102,12 +105,14 @@ impl World {
         self.trace.tick()
     }
 
-    /// No fault makes replicas differ, and a repair must not hide that they do.
+    /// A repair must not hide that replicas differ, and only a deadly command may park a node.
     fn check_alarms(&self) -> Result<()> {
-        let mut alarms = (0..MACHINES).filter_map(|slot| self.status(slot)).flat_map(|status| status.alarms);
-        alarms
-            .find(|alarm| alarm.name == "diverged")
-            .map_or(Ok(()), |alarm| Err(Failure::Broken(alarm.to_string())))
+        let unexpected = |slot: usize| {
+            let Slot { may_exit, may_diverge, .. } = self.slots[slot];
+            let mut alarms = self.status(slot)?.alarms.into_iter();
+            alarms.find(|alarm| alarm.name == "diverged" && !may_diverge || alarm.is_parked() && !may_exit)
+        };
+        (0..MACHINES).find_map(unexpected).map_or(Ok(()), |alarm| Err(Failure::Broken(alarm.to_string())))
     }
 
     fn exited(&mut self, slot: usize, reason: String) -> Result<()> {

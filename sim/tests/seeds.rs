@@ -95,3 +95,12 @@ fn a_pipeline_that_counts_unacknowledged_entries_is_found() {
     let (found, printed) = simulate("--planted --seeds=40 --jobs=1 --bug=pipeline-counts-sent");
     assert!(found, "{printed}");
 }
+
+#[test]
+#[ignore = "make test-all: simulation"]
+fn a_cluster_outlives_a_command_that_kills_its_members() {
+    for (script, seeds) in [("voided", 6), ("overruled", 4), ("survived", 2), ("mistaken", 1)] {
+        let (passed, printed) = simulate(&format!("--seeds={seeds} --jobs=1 --script=poison-{script}"));
+        assert!(passed && printed == format!("{seeds} seeds passed, 0 failed\n"), "{printed}");
+    }
+}

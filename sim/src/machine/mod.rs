@@ -13,7 +13,7 @@ pub(crate) mod storage;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ pub(crate) struct Machine {
     /// The machine's uptime at the start of the run.
     pub(crate) uptime: Duration,
     pub(crate) clock_ahead_ms: AtomicI64,
+    /// Whether a command that names [`storage::POISON`] kills its processes.
+    pub(crate) is_vulnerable: AtomicBool,
     pub(crate) bug: Option<Bug>,
 }
 

@@ -25,6 +25,9 @@ use crate::world::VOTERS;
 /// The share of applied runs after which the storage flushes without being asked.
 const BACKGROUND_FLUSHES: f64 = 0.01;
 
+/// The key of a command that kills a vulnerable node.
+pub(crate) const POISON: &str = "poison";
+
 /// Cluster-wide state for checking durability and state machine safety.
 #[derive(Default)]
 pub(crate) struct Ledger {
@@ -83,6 +86,24 @@ impl Storage {
         }
     }
 
+    /// Ends the process in the middle of a poisoned command.
+    fn die_if_poisoned(&self, run: &Run) {
+        for batch in run.batches.iter().filter(|_| self.machine.is_vulnerable.load(Ordering::Relaxed)) {
+            let (mut commands, mut args, mut position) = (batch.commands(), Vec::new(), 0);
+            while let Ok(true) = commands.next_into(&mut args) {
+                if args.contains(&POISON.as_bytes()) {
+                    if let Some(trace) = adapter::command_trace::current() {
+                        trace(Some(position));
+                    }
+                    raft::failure::fail("a poisoned command");
+                    // This bypasses the panic hook, which would fail the run.
+                    std::panic::resume_unwind(Box::new(()));
+                }
+                position += 1;
+            }
+        }
+    }
+
     async fn ready(&self) {
         let mut condition = self.machine.disk.condition.subscribe();
         let _ = condition.wait_for(|condition| !condition.is_stalled && !condition.is_storage_stalled).await;
@@ -100,6 +121,7 @@ impl Adapter for Storage {
         if self.machine.disk.is_corrupt.load(Ordering::Relaxed) {
             return Err(StorageError::Corrupt("a flipped bit".to_owned()));
         }
+        self.die_if_poisoned(&run);
         let replies = self.memory.apply(run).await?;
         self.check();
         if lock(&self.machine.disk.random).random_bool(BACKGROUND_FLUSHES) {

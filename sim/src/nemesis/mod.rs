@@ -7,10 +7,12 @@
 //! | [`data`] | members that come back with lost, old or corrupt data |
 //! | [`storm`] | short, overlapping faults that need not spare a majority |
 //! | [`script`] | faults that are constructed step by step |
+//! | [`poison`] | scripts with a command that kills the nodes that apply it |
 
 mod data;
 mod links;
 mod operator;
+mod poison;
 pub(crate) mod script;
 pub(crate) mod storm;
 

@@ -9,7 +9,7 @@ use checker::failure::{Failure, Result};
 use checker::history::Outcome;
 use raft::status::NodeStatus;
 
-use super::{operator, others};
+use super::{operator, others, poison};
 use crate::machine::disk::Condition;
 use crate::trace::TICK;
 use crate::workload::Load;
@@ -27,6 +27,14 @@ pub enum Script {
     LaggingStatus,
     /// A follower crashes while its vote waits behind a snapshot installation.
     UnsavedVote,
+    /// A command kills all members, and is voided while some crash.
+    PoisonVoided,
+    /// A command is voided in the absence of the one member that has applied it.
+    PoisonOverruled,
+    /// A command kills all members but one, from which they are rebuilt.
+    PoisonSurvived,
+    /// The members park before a harmless command, and resume without an operator.
+    PoisonMistaken,
 }
 
 impl Script {
@@ -49,6 +57,10 @@ impl Script {
         match self {
             Self::LaggingStatus => lagging_status(world, leader, follower),
             Self::UnsavedVote => unsaved_vote(world, follower),
+            Self::PoisonVoided => poison::void(world, leader, follower),
+            Self::PoisonOverruled => poison::overrule(world, leader),
+            Self::PoisonSurvived => poison::rebuild(world, leader),
+            Self::PoisonMistaken => poison::coincidence(world, leader),
         }
     }
 }
