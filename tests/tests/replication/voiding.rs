@@ -78,6 +78,9 @@ fn until_parked(cluster: &mut Cluster) -> (usize, String) {
         };
         rest.len() <= cluster.nodes.len() / 2 && rest.iter().all(is_idle)
     });
+    // A login needs the users, which may be on a Kiwi that is not connected yet.
+    let is_connected = |node| cluster.status(node).is_some_and(|status| status.storage.ok);
+    wait_for("the storages", || running(cluster).into_iter().all(is_connected));
     let node = running(cluster).into_iter().find(|node| is_parked(cluster, *node)).unwrap();
     let alarm = alarm(cluster, node).unwrap();
     (node, alarm.split_once(" command ").unwrap().1.split(' ').next().unwrap().to_owned())
@@ -302,14 +305,15 @@ fn a_standalone_node_ends_an_endless_loop_and_restarts_without_it() {
 #[test]
 #[ignore = "make test-upgrade: needs an earlier release"]
 fn a_cluster_that_release_a5319ab_left_in_a_crash_loop_is_rescued() {
-    let mut cluster = Cluster::prepare(&mixed_engines(), &[]);
+    // The client uses node 0. On Kiwi, its node would die in a dry run, before the command is in the log.
+    let mut cluster = Cluster::prepare(&[&[Engine::Embedded], &mixed_engines()[1..]].concat(), &[]);
     for node in &mut cluster.nodes {
         node.program = Some(release("a5319ab"));
         node.set("listen.password", PASSWORD);
     }
     cluster.launch_all();
     cluster.wait_for_newest_version();
-    let mut client = cluster.connect(cluster.leader());
+    let mut client = cluster.connect(0);
     let () = ask(&mut client, &format!("SET v1 {}", "x".repeat(1 << 20))).unwrap();
     let () = ask(&mut client, &format!("RPUSH l{}", " 1".repeat(3000))).unwrap();
     plant(&mut client, words("SORT l GET v*"));
