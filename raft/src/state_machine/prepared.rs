@@ -119,16 +119,20 @@ fn commands(
 #[cfg(test)]
 mod tests {
     use adapter::CommandBuffer;
+    use adapter::batch::Scope;
+    use adapter::usage::Usage;
 
     use super::*;
     use crate::dedup::{Ticket, encode_label};
+
+    const SCOPE: Scope = Scope::new(Usage::new(1, 2, 3));
 
     /// The keys that are left of an entry whose second command is a retry of its first.
     fn keys_without(void: Void) -> String {
         let groups = [b"a", b"a", b"b", b"c"].map(|key| {
             let mut group = CommandBuffer::default();
             group.push(&[b"INCR", key]);
-            group
+            group.in_scope(SCOPE)
         });
         let tickets = [1, 1, 2, 3].map(|sequence| Some(Ticket { origin: 1, sequence, floor: 0, since: 3 }));
         let batch = Batch::wrapped(&encode_label(&groups, &tickets).unwrap(), 0, 9, &groups);
@@ -140,6 +144,7 @@ mod tests {
         let (mut commands, mut args, mut keys) =
             (prepared.run.batches[0].commands(), Vec::new(), String::new());
         while commands.next_into(&mut args).unwrap() {
+            assert_eq!(commands.scope(), Some(SCOPE));
             keys.push(if args == VOIDED { '-' } else { args[1][0].into() });
         }
         keys
