@@ -54,6 +54,9 @@ fn dispatch(store: &mut Store, settings: &Settings, args: &[&[u8]]) -> Outcome<R
         surface::check_exact_arity(spec.name, args)?;
     }
     let keys: Vec<&[u8]> = spec.key_indices(args).into_iter().map(|index| args[index]).collect();
+    if settings.unreadable_key.as_ref().is_some_and(|key| keys.contains(&key.as_bytes())) {
+        return Err(Stop::text("ERR RocksDB error"));
+    }
     if faults.has(Fault::CrossSlot) {
         slot::check_slots(spec.name, &keys)?;
     }

@@ -48,7 +48,7 @@ pub(crate) enum Fault {
     ScanCursors,
     /// HSCAN's cursors count what was looked at, and any unknown one begins anew; SSCAN's are indices
     MemberCursors,
-    /// HSET with several pairs and MSET are not one write: the end of the process can come in between
+    /// HSET with several pairs, MSET and FLUSHALL are not one write: the end of the process can come in between
     TornWrites,
     /// Writes that were refused as unavailable (after SIGUSR2) run later, behind newer ones
     RefusedWrites,

@@ -56,6 +56,12 @@ struct Arguments {
     /// Seconds after which a write that was refused is given up
     #[arg(long, default_value_t = 29.9)]
     queued_for: f64,
+    /// Exit before the last write of a FLUSHALL of more than 1000 keys, as if killed
+    #[arg(long)]
+    exit_in_flush: bool,
+    /// Fail every command that names this key, as if its block could not be read
+    #[arg(long)]
+    unreadable_key: Option<String>,
 }
 
 /// The effective configuration.
@@ -81,6 +87,10 @@ pub(crate) struct Settings {
     pub(crate) unavailable_for: Duration,
     /// The age at which a queued, rejected write is dropped.
     pub(crate) queued_for: Duration,
+    /// Whether the process exits during a large FLUSHALL.
+    pub(crate) exit_in_flush: bool,
+    /// The key whose commands fail.
+    pub(crate) unreadable_key: Option<String>,
 }
 
 impl Settings {
@@ -102,6 +112,8 @@ impl Settings {
             cut_replies_at: given.cut_replies_at,
             unavailable_for: seconds("--unavailable-for", given.unavailable_for)?,
             queued_for: seconds("--queued-for", given.queued_for)?,
+            exit_in_flush: given.exit_in_flush,
+            unreadable_key: given.unreadable_key,
         })
     }
 }

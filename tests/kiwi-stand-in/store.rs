@@ -34,6 +34,8 @@ pub(crate) struct Store {
     faults: Faults,
     /// The number of overcounted removals per set or sorted set. Not persisted.
     surplus: HashMap<Bytes, (Kind, i64)>,
+    /// Whether the process exits during a large FLUSHALL.
+    pub(crate) exits_in_flush: bool,
     /// The work that a Kiwi would have done.
     pub(crate) costs: Costs,
     /// The cursors that SCAN has given out.
@@ -58,6 +60,7 @@ impl Store {
             instances: settings.instances,
             faults: settings.faults.clone(),
             surplus: HashMap::new(),
+            exits_in_flush: settings.exit_in_flush,
             costs: Costs::default(),
             cursors: Cursors::default(),
             member_cursors: MemberCursors::default(),

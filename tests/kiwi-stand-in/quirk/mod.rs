@@ -55,6 +55,7 @@ static QUIRKS: &[Quirk] = &[
     bend("sscan", &Fault::MemberCursors, pages::sscan),
     bend("hset", &Fault::TornWrites, parts::hset),
     bend("mset", &Fault::TornWrites, parts::mset),
+    bend("flushall", &Fault::TornWrites, parts::flushall),
     bend("hstrlen", &Fault::LossyReplies, hstrlen),
     bend("del", &Fault::RepeatedMembers, members::del),
     bend("exists", &Fault::RepeatedMembers, members::exists),

@@ -303,7 +303,7 @@ impl KiwiAdapter {
             }
             let lost = match self.fetch(&self.fetcher, &mut context, &mut misses, Vec::new()).await {
                 Ok(None) => continue,
-                Ok(Some((id, _))) => missing_value_message(&id),
+                Ok(Some((id, _))) => missing_value_message(&id.key),
                 Err(error) => match self.state() {
                     ConnectionState::Lost(reason) => reason,
                     _ => return Err(Stop::say(format!("ERR {error}"))),

@@ -42,8 +42,8 @@ impl ConnectionState {
 }
 
 /// The message for a value that should be on Kiwi and is not.
-pub(super) fn missing_value_message(id: &ValueId) -> String {
-    format!("a value of key '{}' is missing", id.key.escape_ascii())
+pub(super) fn missing_value_message(key: &[u8]) -> String {
+    format!("a value of key '{}' is missing", key.escape_ascii())
 }
 
 /// The most keys that wait for a repair. A Kiwi that has lost more is refilled as a whole.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use adapter_api::RESERVED;
 use adapter_api::error::StorageError;
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -357,10 +356,7 @@ impl FetchLoop {
             }
             let client = Arc::clone(&self.client);
             asking.spawn(async move {
-                let settled = match client.call(Request::new(&[b"LLEN", &key])).await? {
-                    BytesFrame::Integer(len @ 0..) => resolve_pending_op(placement, len.unsigned_abs()),
-                    _ => None,
-                };
+                let settled = client.list_len(&key).await?.and_then(|len| resolve_pending_op(placement, len));
                 Ok::<_, RequestError>(settled.map(|placement| (key, placement)))
             });
         }

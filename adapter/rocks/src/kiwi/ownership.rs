@@ -4,6 +4,10 @@
 //! of Kiwi holds at least one. An instance writes in order. If its marker is that of the last flush after a
 //! restart, it has lost nothing; an older marker, or none, means that it was wiped, restored from a copy, or has
 //! lost its tail.
+//!
+//! `FLUSHALL` deletes each instance's keys in order, so a crash can leave data without these markers. It is therefore
+//! preceded by *trailing markers*, which sort after the data and are deleted last. A note in the index would not do:
+//! it cannot tell a half-emptied Kiwi from another one at the same address.
 
 use std::collections::HashSet;
 
@@ -17,6 +21,8 @@ use crate::embedded::offload::worker_state::WorkerState;
 
 /// The number of fixed markers. An instance that holds none of them gets an extra one.
 const MARKERS: usize = 16;
+/// The start of a trailing marker's key. Only a key with the same start can sort after it.
+const TRAILING_PREFIX: &[u8] = &[0xff; 128];
 
 /// The state of a Kiwi, according to its markers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,8 +49,12 @@ fn key(number: usize) -> Vec<u8> {
     [RESERVED, b"mark:", number.to_string().as_bytes()].concat()
 }
 
-/// The keys of all markers for this many instances.
-fn keys(instances: u16) -> Vec<Vec<u8>> {
+fn trailing_key(number: usize) -> Vec<u8> {
+    [TRAILING_PREFIX, &key(number)].concat()
+}
+
+/// The keys of all markers of one kind for this many instances.
+fn keys(key: fn(usize) -> Vec<u8>, instances: u16) -> Vec<Vec<u8>> {
     let mut keys: Vec<Vec<u8>> = (0..MARKERS).map(key).collect();
     if instances == 0 {
         return keys;
@@ -102,10 +112,19 @@ pub(super) async fn set(client: &Client, state: &WorkerState) -> Result<(), Requ
     set_from(client, state, 0).await
 }
 
+/// Sets the trailing markers. `FLUSHALL` must follow.
+pub(super) async fn set_trailing(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
+    set_keys(client, state, &keys(trailing_key, state.extra.marked_instances)).await
+}
+
 async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<(), RequestError> {
+    set_keys(client, state, &keys(key, state.extra.marked_instances)[first..]).await
+}
+
+async fn set_keys(client: &Client, state: &WorkerState, keys: &[Vec<u8>]) -> Result<(), RequestError> {
     let value = marker(state);
     let mut request = Request::new(&[b"MSET"]);
-    for key in &keys(state.extra.marked_instances)[first..] {
+    for key in keys {
         request.push(key);
         request.push(value.as_bytes());
     }
@@ -128,7 +147,7 @@ pub(super) async fn read(
     state: &WorkerState,
 ) -> Result<(Ownership, Option<Lineage>), RequestError> {
     let mut request = Request::new(&[b"MGET"]);
-    keys(state.extra.marked_instances).iter().for_each(|key| request.push(key));
+    keys(key, state.extra.marked_instances).iter().for_each(|key| request.push(key));
     request.push(&adopted_key());
     request.push(&lineage_key());
     let BytesFrame::Array(values) = client.call(request).await? else {
@@ -152,10 +171,21 @@ pub(super) async fn read(
         || lineage.as_ref().is_some_and(|lineage| lineage.owner == state.owner);
     let ownership = if is_marked {
         marked(client, state, found, is_adopted)
+    } else if has_trailing_marker(client, state).await? {
+        Ownership::Behind(format!("{} was interrupted while it was being emptied", client.address()))
     } else {
         unmarked(client, is_adopted).await?
     };
     Ok((ownership, lineage))
+}
+
+/// Whether a `FLUSHALL` of this node is unfinished.
+async fn has_trailing_marker(client: &Client, state: &WorkerState) -> Result<bool, RequestError> {
+    let mut request = Request::new(&[b"MGET"]);
+    keys(trailing_key, state.extra.marked_instances).iter().for_each(|key| request.push(key));
+    let BytesFrame::Array(values) = client.call(request).await? else { return Ok(false) };
+    let own = adopter_marker(state);
+    Ok(values.into_iter().filter_map(bulk).any(|marker| marker.starts_with(own.as_bytes())))
 }
 
 /// Classifies a Kiwi by its markers.
@@ -237,10 +267,12 @@ mod tests {
     #[test]
     fn every_instance_holds_a_marker() {
         for instances in (1..=64).chain([128, 256, MAX_INSTANCES]) {
-            let covered: HashSet<u16> =
-                keys(instances).iter().map(|key| instance_of(key, instances)).collect();
-            assert_eq!(covered.len(), usize::from(instances));
+            for kind in [key, trailing_key] {
+                let covered: HashSet<u16> =
+                    keys(kind, instances).iter().map(|key| instance_of(key, instances)).collect();
+                assert_eq!(covered.len(), usize::from(instances));
+            }
         }
-        assert_eq!(keys(3), keys(0));
+        assert_eq!(keys(key, 3), keys(key, 0));
     }
 }

@@ -69,7 +69,7 @@ impl SnapshotValues {
         for _ in 0..TRIES {
             // Kiwi is about to be refilled for the current generation only.
             if self.is_replaced() {
-                return Err(StorageError::Lost(missing_value_message(id)).into());
+                return Err(StorageError::Lost(missing_value_message(&id.key)).into());
             }
             let mut needs = vec![(id.clone(), pointer)];
             needs.extend(next(id)?);
@@ -100,7 +100,7 @@ impl SnapshotValues {
                 Err(StorageError::Away(error.to_string()).into())
             }
             Some(error) => Err(StorageError::Lost(error.to_string()).into()),
-            None => Err(StorageError::Lost(missing_value_message(id)).into()),
+            None => Err(StorageError::Lost(missing_value_message(&id.key)).into()),
         }
     }
 }

@@ -25,7 +25,9 @@ impl KiwiAdapter {
             None => parts.push(self.describe_backlog()),
         }
         parts.extend(progress);
-        let ok = state.trouble().is_none() && !is_rebuilding;
+        let failing = self.control.failures.report().filter(|_| state.trouble().is_none());
+        let ok = state.trouble().is_none() && !is_rebuilding && failing.is_none();
+        parts.extend(failing);
         Health { ok, detail: parts.join("; "), bytes: self.index.health().bytes }
     }
 
@@ -46,7 +48,11 @@ impl KiwiAdapter {
 
     pub(super) fn list_facts(&self) -> Vec<Fact> {
         let connection = self.state();
-        let is_settling = connection.trouble().is_none() && self.control.paused_for().is_some();
+        let state_name = match connection {
+            ConnectionState::Up(_) if self.control.failures.report().is_some() => "failing",
+            ConnectionState::Up(_) if self.control.paused_for().is_some() => "settling",
+            _ => connection.state(),
+        };
         let instances = match connection {
             ConnectionState::Up(Capabilities { instances: 2.. }) => "several",
             ConnectionState::Up(_) => "one",
@@ -57,7 +63,7 @@ impl KiwiAdapter {
         let Health { detail, bytes, .. } = self.health();
         vec![
             Fact::text("address", &*self.config.address),
-            Fact::text("state", if is_settling { "settling" } else { connection.state() }),
+            Fact::text("state", state_name),
             Fact::text("detail", detail),
             Fact::text("mode", if instances == "unknown" { "unknown" } else { "standalone" }),
             Fact::text("instances", instances),

@@ -1,5 +1,9 @@
 //! Errors of requests to Kiwi.
 
+/// Parts of the errors for a key of another type, a missing or shorter list, and a broken member count.
+const CONFLICTS: [&str; 5] =
+    ["WRONGTYPE", "no such key", "index out of range", "size overflow", "size underflow"];
+
 /// Why a request failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum RequestError {
@@ -26,6 +30,11 @@ impl RequestError {
     /// Whether the key has another type. Kiwi prefixes that error code with `ERR` for most commands.
     pub(crate) fn is_wrong_type(&self) -> bool {
         matches!(self, Self::Refused { error, .. } if error.contains("WRONGTYPE"))
+    }
+
+    /// Whether Kiwi has executed the request, and rejected it because of what its key holds.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(self, Self::Refused { error, .. } if CONFLICTS.iter().any(|text| error.contains(text)))
     }
 
     /// Whether the request may still take effect.

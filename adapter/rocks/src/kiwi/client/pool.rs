@@ -120,6 +120,15 @@ impl Client {
         replies.pop().ok_or_else(|| self.no_answer("no reply"))
     }
 
+    /// The length of a list; none if the key has another type.
+    pub(crate) async fn list_len(&self, key: &[u8]) -> Result<Option<u64>, RequestError> {
+        match self.call(Request::new(&[b"LLEN", key])).await {
+            Ok(BytesFrame::Integer(len)) => Ok(u64::try_from(len).ok()),
+            Err(error) if !error.is_wrong_type() => Err(error),
+            _ => Ok(None),
+        }
+    }
+
     /// Sends a request whose duration cannot be estimated. A busy Kiwi still answers `PING`, and a hung one does not.
     pub(crate) async fn call_slow(&self, request: Request) -> Result<BytesFrame, RequestError> {
         let pinging = async {

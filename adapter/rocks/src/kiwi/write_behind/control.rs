@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use adapter_api::ClusterAccess;
 
 use super::detach::DetachRequest;
+use super::failures::Failures;
 use crate::kiwi::progress::Progress;
 
 /// The state that the worker shares with the adapter.
@@ -27,6 +28,7 @@ pub(crate) struct Control {
     /// The bytes of the runs that were applied since the last flush.
     pub(crate) written_bytes: AtomicU64,
     pub(crate) progress: Arc<Progress>,
+    pub(crate) failures: Failures,
     cluster: Mutex<Option<Arc<dyn ClusterAccess>>>,
     paused_until: Mutex<Option<Instant>>,
     detach: Mutex<Option<DetachRequest>>,

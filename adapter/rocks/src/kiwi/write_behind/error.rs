@@ -1,5 +1,7 @@
 //! Why a flush has failed.
 
+use std::collections::BTreeSet;
+
 use adapter_api::error::StorageError;
 
 use crate::kiwi::client::RequestError;
@@ -18,6 +20,9 @@ pub(super) enum FlushError {
     /// A snapshot scan blocks all remaining changes.
     #[error("a snapshot is being created")]
     Gated,
+    /// These keys do not hold what was flushed to them. No request is in flight.
+    #[error("{} keys were changed on Kiwi", .0.len())]
+    Conflicts(BTreeSet<Vec<u8>>),
     /// Kiwi has lost data.
     #[error("{0}")]
     Lost(String),

@@ -26,6 +26,9 @@ impl Worker {
         let (found, mut lineage) =
             self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
         let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
+        // No value on Kiwi is needed after a clear. A crash may still lose the clear, so the markers stay behind
+        // until Kiwi is emptied.
+        let is_cleared = !state.lost && store.dirty_log().is_some_and(|log| log.queue().is_cleared());
         match found {
             Ownership::Foreign(_) if state.sequence == 0 && self.inherits(lineage.as_ref()) => {
                 self.reclaim(&store)?
@@ -33,7 +36,7 @@ impl Worker {
             Ownership::Foreign(reason) | Ownership::Unmarked(reason) => {
                 return Err(self.refuse(&store, will_be_emptied, reason));
             }
-            Ownership::Empty if will_be_emptied => {
+            Ownership::Empty if will_be_emptied || is_cleared => {
                 self.runtime.block_on(ownership::claim(&self.client, &state))?;
             }
             _ if will_be_emptied => {}
@@ -42,6 +45,7 @@ impl Worker {
                 return self.verify_ownership();
             }
             Ownership::Ahead(reason) | Ownership::Adopted(reason) => return Err(FlushError::Refused(reason)),
+            Ownership::Behind(_) if is_cleared => {}
             Ownership::Behind(reason) => return Err(self.record_loss(&store, reason)),
             Ownership::Ours | Ownership::Empty if state.lost => {
                 return Err(self.record_loss(&store, self.emptied_reason()));

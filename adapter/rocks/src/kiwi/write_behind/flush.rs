@@ -8,7 +8,6 @@ use adapter_api::error::StorageError;
 use adapter_api::failpoint;
 use adapter_api::keyspace::Point;
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 
 use super::error::FlushError;
 use super::pacing::FlushDelay;
@@ -79,7 +78,7 @@ impl Worker {
             if cleared {
                 state.refill = None;
             }
-            self.empty_kiwi(store, state)?;
+            self.empty_kiwi(store, state, session.instances)?;
             session.lineage = None;
         }
         self.update_lineage(state, &mut session.lineage)?;
@@ -119,12 +118,20 @@ impl Worker {
         }
         state.extra.has_all_values &= plan.flushed.is_empty();
         self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
+        if !is_held {
+            self.control.failures.clear();
+        }
         let delay = is_delayed.then(|| FlushDelay::after(began, Instant::now(), name_bytes));
         Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals, delay })
     }
 
     /// Empties Kiwi and marks it as this node's.
-    fn empty_kiwi(&self, store: &Store, state: &mut WorkerState) -> Result<(), FlushError> {
+    fn empty_kiwi(&self, store: &Store, state: &mut WorkerState, instances: u16) -> Result<(), FlushError> {
+        // After a restart, the stored count tells where the trailing markers are.
+        if std::mem::replace(&mut state.extra.marked_instances, instances) != instances {
+            store.set_worker_state(&WorkerState { extra: state.extra.clone(), ..store.worker_state()? })?;
+        }
+        self.runtime.block_on(ownership::set_trailing(&self.client, state))?;
         // Kiwi removes its keys one by one.
         self.runtime.block_on(self.client.call_slow(Request::new(&[b"FLUSHALL"])))?;
         failpoint::reached("kiwi-emptied");
@@ -181,15 +188,9 @@ impl Worker {
             Some(placement) if placement.pending_op.is_some() => placement,
             settled => return Ok(settled),
         };
-        let reply = self.runtime.block_on(self.client.call(Request::new(&[b"LLEN", key])))?;
-        let found = if let BytesFrame::Integer(found) = reply { u64::try_from(found).ok() } else { None };
+        let found = self.runtime.block_on(self.client.list_len(key))?;
         let settled: Option<Placement> = found.and_then(|found| resolve_pending_op(placement, found));
-        let settled = settled.ok_or_else(|| {
-            self.record_loss(
-                batch.store(),
-                format!("the list at key '{}' has changed unexpectedly", key.escape_ascii()),
-            )
-        })?;
+        let settled = settled.ok_or_else(|| FlushError::Conflicts([key.to_vec()].into()))?;
         batch.store().set_placements(&[(key.to_vec(), Some(settled.clone()))])?;
         Ok(Some(settled))
     }
@@ -202,7 +203,7 @@ impl Worker {
             Some(value) => Ok((id, value)),
             None => {
                 self.losses.note(&id);
-                Err(StorageError::Lost(missing_value_message(&id)))
+                Err(StorageError::Lost(missing_value_message(&id.key)))
             }
         };
         found.into_iter().map(require).collect()

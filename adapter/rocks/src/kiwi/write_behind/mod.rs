@@ -7,11 +7,13 @@
 //! A request whose reply was lost or was an error may still take effect later, even more than once. Flushing therefore
 //! pauses until that is ruled out: either Kiwi's port refuses connections, so its process has exited, or Kiwi must have
 //! abandoned the request (`storage.settle_time`). Then the whole batch is retried. So a delayed request never
-//! overwrites newer data.
+//! overwrites newer data. A *conflict*, such as `WRONGTYPE`, is final: the key is repaired, and the batch is retried at
+//! once.
 
 mod control;
 mod detach;
 mod error;
+mod failures;
 mod fencing;
 mod flush;
 mod pacing;

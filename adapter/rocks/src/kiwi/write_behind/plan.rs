@@ -8,6 +8,8 @@ mod lists;
 mod pipeline;
 mod strings;
 
+use std::sync::Arc;
+
 use adapter_api::RESERVED;
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
@@ -190,6 +192,7 @@ impl<'c, 's> Planner<'c, 's> {
                 if same.is_none() {
                     self.invalidate(key);
                 }
+                let (updates, first_job) = (same.is_some().then(|| Arc::from(key)), self.plan.jobs.len());
                 match (kind, same) {
                     (_, Some(_)) if kind.has_records() => Ok(()),
                     (_, None) if kind.has_records() => {
@@ -200,7 +203,9 @@ impl<'c, 's> Planner<'c, 's> {
                     (_, None) => self.add_content(&content, None),
                     (Kind::String, Some(Placement { upto: None, .. })) => self.add_pieces(&content, parts),
                     (_, Some(placement)) => self.add_parts(&content, &placement, parts),
-                }
+                }?;
+                self.plan.jobs[first_job..].iter_mut().for_each(|job| job.updates.clone_from(&updates));
+                Ok(())
             }
         }
     }

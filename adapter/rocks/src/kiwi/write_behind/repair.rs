@@ -4,7 +4,7 @@
 //! hash, so a peer at any log position may supply it. The key is then flushed as a whole. If no one has a value any more,
 //! the node is rebuilt from its snapshot and log.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 
 use adapter_api::error::{StorageError, storage_error};
@@ -26,20 +26,25 @@ const PASSES: usize = 3;
 impl Worker {
     /// Repairs the keys that readers have reported.
     pub(super) fn repair_reported(&self, store: &Store) -> Result<(), FlushError> {
-        let (keys, mut damaged) = (self.losses.take(), Vec::new());
+        let (keys, mut damaged) = (self.losses.take(), BTreeSet::new());
         // A pending clear has deleted the keys.
         if keys.is_empty() || store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
             return Ok(());
         }
         for key in keys {
-            damaged.extend(self.first_lost(store, &key)?);
+            damaged.extend(self.first_lost(store, &key)?.map(|(id, _)| id.key.to_vec()));
         }
-        for (id, _) in &damaged {
-            if damaged.len() > MAX_REPAIRS || !self.repair(store, &id.key)? {
-                return Err(self.record_loss(store, missing_value_message(id)));
+        self.repair_all(store, &damaged)
+    }
+
+    /// Repairs keys that are known to be wrong on Kiwi, or else records that it has lost data.
+    pub(super) fn repair_all(&self, store: &Store, damaged: &BTreeSet<Vec<u8>>) -> Result<(), FlushError> {
+        for key in damaged {
+            if damaged.len() > MAX_REPAIRS || !self.repair(store, key)? {
+                return Err(self.record_loss(store, missing_value_message(key)));
             }
             self.control.repaired_keys.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(key = %id.key.escape_ascii(), "repaired a key that was changed or deleted on Kiwi");
+            tracing::warn!(key = %key.escape_ascii(), "repaired a key that was changed or deleted on Kiwi");
         }
         Ok(())
     }

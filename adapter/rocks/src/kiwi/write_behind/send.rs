@@ -1,12 +1,14 @@
 //! Sending the requests of a flush, so that fetches are not stuck behind them.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use adapter_api::failpoint;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::error::FlushError;
 use super::worker::Worker;
 use crate::kiwi::client::{Client, Request, RequestError};
 use crate::kiwi::list_locks::ListLocks;
@@ -20,6 +22,8 @@ const FULL_REQUEST: usize = 16;
 /// The requests for one key, or one request for many keys. Jobs are independent of each other.
 #[derive(Default)]
 pub(crate) struct Job {
+    /// The key whose content on Kiwi the requests rely on. None if they replace it.
+    pub(crate) updates: Option<Arc<[u8]>>,
     /// The list whose indices the ordered requests shift.
     pub(crate) shifts: Option<Vec<u8>>,
     /// Sent first, one after the other.
@@ -39,34 +43,43 @@ struct Sender {
     lists: Arc<ListLocks>,
     budget: Semaphore,
     has_failed: AtomicBool,
+    conflicts: Mutex<BTreeSet<Vec<u8>>>,
 }
 
 impl Worker {
-    /// Sends all jobs concurrently. After a failure, nothing new is sent, and nothing is in flight on return.
-    pub(super) fn send(&self, jobs: Vec<Job>) -> Result<(), RequestError> {
+    /// Sends all jobs concurrently. After a failure, nothing new is sent, and nothing is in flight on return. A
+    /// conflict stops no other job, so that one attempt finds them all.
+    pub(super) fn send(&self, jobs: Vec<Job>) -> Result<(), FlushError> {
         let sender = Arc::new(Sender {
             client: Arc::clone(&self.client),
             lists: Arc::clone(&self.lists),
             budget: Semaphore::new(BUDGET),
             has_failed: AtomicBool::new(false),
+            conflicts: Mutex::default(),
         });
         self.runtime.block_on(async {
             let sending = jobs.into_iter().map(|job| Arc::clone(&sender).run(job)).collect();
             sender.join(sending, || failpoint::reached("flush-sending")).await
-        })
+        })?;
+        let conflicts = std::mem::take(&mut *sender.conflicts.lock().unwrap_or_else(PoisonError::into_inner));
+        if conflicts.is_empty() { Ok(()) } else { Err(FlushError::Conflicts(conflicts)) }
     }
 }
 
 impl Sender {
     async fn run(self: Arc<Self>, job: Job) -> Result<(), RequestError> {
-        Arc::clone(&self).send(job.ordered, job.shifts).await?;
-        let sending = job.unordered.into_iter().map(|request| Arc::clone(&self).send(vec![request], None));
+        Arc::clone(&self).send(job.ordered, job.updates.clone(), job.shifts).await?;
+        let sending = job
+            .unordered
+            .into_iter()
+            .map(|request| Arc::clone(&self).send(vec![request], job.updates.clone(), None));
         self.join(sending.collect(), || {}).await
     }
 
     async fn send(
         self: Arc<Self>,
         requests: Vec<Request>,
+        updates: Option<Arc<[u8]>>,
         shifts: Option<Vec<u8>>,
     ) -> Result<(), RequestError> {
         let Some(share) = requests.iter().map(|request| request.share_of(FULL_REQUEST)).max() else {
@@ -82,8 +95,13 @@ impl Sender {
         if self.has_failed.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let sent = self.client.call_all(requests).await;
-        sent.map(drop).inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
+        match (self.client.call_all(requests).await, updates) {
+            (Err(error), Some(key)) if error.is_conflict() => {
+                self.conflicts.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_vec());
+                Ok(())
+            }
+            (sent, _) => sent.map(drop).inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed)),
+        }
     }
 
     /// Waits for all tasks. Of several errors, it returns one whose request may still take effect.

@@ -95,6 +95,9 @@ impl Worker {
                 }
                 _ => {}
             }
+            if matches!(error, FlushError::Request(_) | FlushError::Store(_)) {
+                self.control.failures.record(error.to_string());
+            }
             if began.elapsed() >= STABLE_AFTER {
                 backoff = BACKOFF;
             }
@@ -195,6 +198,12 @@ impl Worker {
                 gated_at = self.gate.open_below();
                 match self.flush(&store, &mut session) {
                     Err(FlushError::Gated) => {}
+                    Err(FlushError::Conflicts(keys)) => {
+                        // A Kiwi that was emptied or swapped is not repaired key by key.
+                        self.verify_ownership()?;
+                        self.repair_all(&store, &keys)?;
+                        gated_at = None;
+                    }
                     flushed => {
                         let flushed = flushed?;
                         self.follow_up(&store, &flushed, longest_wait)?;
@@ -204,6 +213,7 @@ impl Worker {
             } else if self.is_detach_waiting() {
                 self.detach(&store)?;
             } else {
+                self.control.failures.clear();
                 self.idle(&store, longest_wait)?;
             }
         }

@@ -94,6 +94,6 @@ impl<'a> Pipeline<'a> {
         if unordered.len() == 1 {
             ordered.append(&mut unordered);
         }
-        (!ordered.is_empty() || !unordered.is_empty()).then_some(Job { shifts: None, ordered, unordered })
+        (!ordered.is_empty() || !unordered.is_empty()).then_some(Job { ordered, unordered, ..Job::default() })
     }
 }
