@@ -17,7 +17,7 @@ use crate::host;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
 const UNBOUNDED: usize = usize::MAX;
-/// The number of entries per read when searching for a membership.
+/// The number of entries per step when searching backwards for a membership.
 pub(super) const ENTRIES_AT_ONCE: u64 = 1024;
 /// The maximum number of entries per read when verifying the log.
 pub(super) const VERIFIED_ENTRIES: u64 = 1 << 16;
@@ -72,6 +72,11 @@ impl LogReader {
         (entries.len() as u64 == count).then_some(entries)
     }
 
+    /// The first index that is not purged.
+    pub(crate) fn first_index(&self) -> u64 {
+        self.shared.window().purged.map_or(0, |purged| purged.index + 1)
+    }
+
     /// The log id of the entry at `index`, if there is one.
     pub(crate) async fn log_id(&self, index: u64) -> Result<Option<LogId>, StorageError> {
         let cached = self.shared.window().log_id(index);
@@ -95,7 +100,7 @@ impl LogReader {
         let (mut next, mut width) = (0, VERIFIED_ENTRIES);
         while next < end {
             let truncations = self.shared.counters.truncations.load(Ordering::Acquire);
-            let first = next.max(self.shared.window().purged.map_or(0, |purged| purged.index + 1));
+            let first = next.max(self.first_index());
             next = match self
                 .shared
                 .disk
@@ -123,16 +128,21 @@ impl LogReader {
         indexes: Range<u64>,
     ) -> Result<Option<Membership>, StorageError> {
         let mut end = indexes.end;
-        while end > indexes.start {
-            let start = end.saturating_sub(ENTRIES_AT_ONCE).max(indexes.start);
-            let entries = self.read(start..end, UNBOUNDED).await?;
-            if entries.is_empty() {
-                break;
-            }
-            for entry in entries.into_iter().rev() {
-                if let EntryPayload::Membership(membership) = entry.payload {
-                    return Ok(Some(membership));
+        let first = indexes.start.max(self.first_index());
+        while end > first {
+            let start = end.saturating_sub(ENTRIES_AT_ONCE).max(first);
+            let (mut next, mut found) = (start, None);
+            while next < end {
+                let entries = self.read(next..end, self.shared.options.max_append_bytes).await?;
+                next = entries.last().map_or(end, |last| last.log_id.index + 1);
+                for entry in entries {
+                    if let EntryPayload::Membership(membership) = entry.payload {
+                        found = Some(membership);
+                    }
                 }
+            }
+            if found.is_some() {
+                return Ok(found);
             }
             end = start;
         }
@@ -150,7 +160,7 @@ impl LogReader {
             return Ok(cached);
         }
         let mut entries = self.read_disk(indexes.start..on_disk_before, max_bytes).await?;
-        if max_bytes == UNBOUNDED {
+        if max_bytes == UNBOUNDED || entries.is_empty() {
             entries.extend(cached);
         }
         Ok(entries)

@@ -11,7 +11,8 @@
 //! | [`member`] | the parts of a running member, and request dispatch |
 //! | [`campaign`] | the election timer and pre-vote |
 //! | [`fitness`] | detects a disk, storage or links much slower than the peers' |
-//! | [`backlog`] | bounds the entries queued in memory for the storage |
+//! | [`apply_queue`] | bounds the entries queued in memory for the storage |
+//! | [`backlog`] | holds back the commit index of a follower whose storage lags |
 //! | [`reads`] | read barriers |
 //! | [`events`] | logs Raft state changes |
 //! | [`retention`] | snapshot and log purge policy |
@@ -23,6 +24,7 @@
 //! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
 //! [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
 
+mod apply_queue;
 mod assembly;
 mod backlog;
 pub(crate) mod bootstrap;
