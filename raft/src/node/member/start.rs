@@ -19,6 +19,7 @@ use crate::network::commits::Commits;
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
+use crate::node::apply_queue;
 use crate::node::assembly::removal;
 use crate::node::bootstrap::Admission;
 use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
@@ -104,7 +105,8 @@ impl Member {
         .with_pipelining(log.reader(), config.raft.pipeline_threshold);
         let (matched, contact) = (network.matched(), network.contact());
         let failed_snapshots = network.failed_snapshots();
-        let raft = Raft::new(id, raft_config, network, log.clone(), state_machine)
+        let (deferring_log, state_machine) = apply_queue::bounded(log.clone(), state_machine);
+        let raft = Raft::new(id, raft_config, network, deferring_log, state_machine)
             .await
             .inspect_err(|_| corruption::note_if_log_corrupt(config, &log))
             .map_err(StartError::raft)?;
