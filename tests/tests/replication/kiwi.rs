@@ -1,9 +1,12 @@
 //! Clusters with a Kiwi per node, tested on the stand-in and on a real Kiwi if available.
 
+mod apply_queue;
 mod cold;
+mod conflicts;
 mod costs;
 mod detach;
 mod drill;
+mod flushall;
 mod repair;
 mod replies;
 mod safety;
