@@ -1,7 +1,7 @@
 //! Snapshots round-trip, and corrupt ones are rejected.
 
 use adapter::error::StorageError;
-use adapter::keyspace::{End, KeyspaceMut, Kind};
+use adapter::keyspace::{End, KeyspaceMut, Kind, MAX_STRING};
 use adapter::memory::MemoryKeyspace;
 use adapter::snapshot::{
     self, ContentSink, Digest, Header, Item, KeyHead, SnapshotReader, SnapshotWriter, Trailer, Version,
@@ -304,7 +304,7 @@ fn strings_round_trip_around_the_chunk_size() {
 fn item_lengths_beyond_their_limits_are_rejected_before_reading() {
     // The metadata of a string takes 18 bytes, and an empty key 4 more.
     for (offset, limit) in [(18, snapshot::MAX_ITEM), (22, snapshot::CHUNK_BYTES)] {
-        for len in limit - 1..=limit + 1 {
+        for len in limit - 1..=(limit + 1).min(u32::MAX as usize) {
             let mut stream = Vec::new();
             SnapshotWriter::new(&mut stream, &header()).unwrap();
             let mut blocks = snapshot::BlockWriter::new(stream).unwrap();
@@ -316,6 +316,41 @@ fn item_lengths_beyond_their_limits_are_rejected_before_reading() {
                 error.contains(if len > limit { "the maximum is" } else { "before its trailer" }),
                 "{error}"
             );
+        }
+    }
+}
+
+#[test]
+fn items_of_every_type_may_be_longer_than_an_argument() {
+    /// Fails at the first block, so that the test need not compress and hash gigabytes.
+    fn failure(
+        kind: Kind,
+        key: &[u8],
+        item: impl Fn(&mut dyn ContentSink) -> Result<(), StorageError>,
+    ) -> String {
+        let mut room = Vec::new();
+        SnapshotWriter::new(&mut room, &header()).unwrap();
+        let mut writer = SnapshotWriter::new(&mut room[..], &header()).unwrap();
+        match writer.begin_key(&head(kind), key).and_then(|()| item(&mut writer)) {
+            Err(StorageError::Engine { reason, .. }) => reason,
+            other => panic!("{kind:?}: {other:?}"),
+        }
+    }
+    // These pages are never touched.
+    let zeros = vec![0; snapshot::MAX_ITEM + 1];
+    for len in [MAX_STRING as usize + 1, snapshot::MAX_ITEM, snapshot::MAX_ITEM + 1] {
+        let long = &zeros[..len];
+        for reason in [
+            failure(Kind::String, long, |_| Ok(())),
+            failure(Kind::List, b"", |sink| sink.element(long)),
+            failure(Kind::Set, b"", |sink| sink.member(long)),
+            failure(Kind::SortedSet, b"", |sink| sink.scored(long, 0.0)),
+            failure(Kind::Hash, b"", |sink| sink.field(long, b"")),
+            failure(Kind::Hash, b"", |sink| sink.timed_field(b"", long, 1)),
+            failure(Kind::Stream, b"", |sink| sink.record(b"e", long)),
+            failure(Kind::VectorSet, b"", |sink| sink.record(long, b"")),
+        ] {
+            assert_eq!(reason.contains("too long"), len > snapshot::MAX_ITEM, "{len}: {reason}");
         }
     }
 }

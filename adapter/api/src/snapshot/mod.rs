@@ -48,7 +48,7 @@ pub use writer::{SnapshotWriter, with_header};
 pub use crate::position::Digest;
 
 use crate::error::StorageError;
-use crate::keyspace::{Kind, MAX_STRING, Order};
+use crate::keyspace::{Kind, Order};
 use crate::position::Applied;
 
 /// The header of a snapshot stream.
@@ -168,8 +168,9 @@ pub const PREFIX: usize = MAGIC.len() + 2 + 4;
 pub const MAX_HEADER: usize = 1 << 20;
 /// The maximum length of a string chunk in bytes.
 pub const CHUNK_BYTES: usize = 256 << 10;
-/// The longest key, field, member or element, bytes.
-pub const MAX_ITEM: usize = MAX_STRING as usize;
+/// The longest key, field, member, element or record, bytes: any length that the format and RocksDB can represent. The
+/// limit on arguments does not apply, because a record holds many of them, and a script can build longer ones.
+pub const MAX_ITEM: usize = u32::MAX as usize;
 /// The tag of a collection item.
 const ITEM: u8 = 1;
 /// The tag of a hash field with a deadline.

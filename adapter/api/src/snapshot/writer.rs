@@ -6,7 +6,7 @@ use super::block::BlockWriter;
 use super::reader::read_header;
 use super::{
     CHUNK_BYTES, ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER,
-    MAX_ITEM, ORDER, TIMED_ITEM, Version,
+    ORDER, TIMED_ITEM, Version,
 };
 use crate::error::StorageError;
 use crate::keyspace::{Kind, Order};
@@ -46,10 +46,12 @@ impl<W: Write> SnapshotWriter<W> {
 
     /// Writes a length-prefixed byte string.
     fn bytes(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        if bytes.len() > MAX_ITEM {
-            return Err(StorageError::Corrupt(format!("an item of {} bytes", bytes.len())));
-        }
-        self.blocks.put(&(bytes.len() as u32).to_le_bytes())?;
+        // A limit of the format is no corruption: every replica has the same item.
+        let length = u32::try_from(bytes.len()).map_err(|_| StorageError::Engine {
+            what: "write a snapshot",
+            reason: format!("an item of {} bytes is too long", bytes.len()),
+        })?;
+        self.blocks.put(&length.to_le_bytes())?;
         self.blocks.put(bytes)
     }
 

@@ -1,6 +1,7 @@
 //! Backups of running clusters, and new clusters made from them.
 
 mod broken;
+mod huge_items;
 mod scheduled;
 
 use std::fs;
