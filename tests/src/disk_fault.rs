@@ -1,7 +1,7 @@
-//! Disks that are full, stalled or slow for some files of one process: `disk_fault_shim.c`, preloaded.
+//! Disks that are full, stalled, slow or unreadable for some files of one process: `disk_fault_shim.c`, preloaded.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,7 +9,9 @@ use crate::cluster::Cluster;
 use crate::shim;
 
 /// The size of the shim's control block.
-const CONTROL_BYTES: usize = 256;
+const CONTROL_BYTES: usize = 280;
+/// Where it names the bad block.
+const BAD_BLOCK_AT: u64 = 256;
 
 /// What happens to the affected files.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +70,18 @@ impl Disk {
         let microseconds = u32::try_from(delay.as_micros()).unwrap().to_ne_bytes();
         self.control.write_all_at(&[&microseconds, pattern.as_bytes(), &[0]].concat(), 4).unwrap();
         self.control.write_all_at(&kind.to_ne_bytes(), 0).unwrap();
+    }
+
+    /// Makes the reads that cover this byte fail with `EIO`, under every name of the file. Keep the returned handle, so
+    /// that no other file gets the inode.
+    #[must_use]
+    pub fn break_block(&self, path: &Path, offset: u64) -> File {
+        let file = File::open(path).unwrap();
+        let metadata = file.metadata().unwrap();
+        let block = [metadata.dev(), metadata.ino(), offset].map(u64::to_ne_bytes);
+        self.control.write_all_at(block.as_flattened(), BAD_BLOCK_AT).unwrap();
+        self.control.write_all_at(&4_u32.to_ne_bytes(), 0).unwrap();
+        file
     }
 
     /// Ends the fault.

@@ -1,5 +1,5 @@
 /* Disk faults for some files of one process. Preloaded, it maps the file that DISK_FAULT_FILE names, which says what
- * happens to the files whose path contains a pattern. */
+ * happens to the files whose path contains a pattern, and which block is unreadable. */
 #define _GNU_SOURCE
 #undef _FORTIFY_SOURCE
 #include <dlfcn.h>
@@ -10,14 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { NONE, FULL, STALLED, SLOW };
+enum { NONE, FULL, STALLED, SLOW, BAD_BLOCK };
 
 static volatile struct {
     uint32_t fault;
     uint32_t microseconds;
     char pattern[248];
+    uint64_t device, inode, offset;
 } *control;
 
 __attribute__((constructor)) static void prepare(void)
@@ -60,19 +62,37 @@ static int fails(int file, int writes)
     return 1;
 }
 
-#define WRAP(result, name, writes, parameters, arguments) \
-    result name parameters                                \
-    {                                                     \
-        static result(*next) parameters;                  \
-        if (!next)                                        \
-            next = dlsym(RTLD_NEXT, #name);               \
-        return fails(file, writes) ? -1 : next arguments; \
-    }
+/* Returns whether a read covers the bad block. A negative offset stands for the position of the file. */
+static int is_unreadable(int file, size_t count, off64_t at)
+{
+    struct stat status;
+    if (!control || control->fault != BAD_BLOCK || fstat(file, &status) != 0)
+        return 0;
+    if (status.st_dev != control->device || status.st_ino != control->inode)
+        return 0;
+    uint64_t start = at < 0 ? lseek64(file, 0, SEEK_CUR) : at;
+    if (control->offset < start || control->offset - start >= count)
+        return 0;
+    errno = EIO;
+    return 1;
+}
 
-WRAP(ssize_t, write, 1, (int file, const void *bytes, size_t count), (file, bytes, count))
-WRAP(ssize_t, pwrite, 1, (int file, const void *bytes, size_t count, off_t at), (file, bytes, count, at))
-WRAP(ssize_t, pwrite64, 1, (int file, const void *bytes, size_t count, off64_t at), (file, bytes, count, at))
-WRAP(ssize_t, pread, 0, (int file, void *bytes, size_t count, off_t at), (file, bytes, count, at))
-WRAP(ssize_t, pread64, 0, (int file, void *bytes, size_t count, off64_t at), (file, bytes, count, at))
-WRAP(int, fsync, 0, (int file), (file))
-WRAP(int, fdatasync, 0, (int file), (file))
+#define WRAP(result, name, failure, parameters, arguments) \
+    result name parameters                                 \
+    {                                                      \
+        static result(*next) parameters;                   \
+        if (!next)                                         \
+            next = dlsym(RTLD_NEXT, #name);                \
+        return (failure) ? -1 : next arguments;            \
+    }
+#define WRITE fails(file, 1)
+#define READ fails(file, 0) || is_unreadable(file, count, at)
+
+WRAP(ssize_t, write, WRITE, (int file, const void *bytes, size_t count), (file, bytes, count))
+WRAP(ssize_t, pwrite, WRITE, (int file, const void *bytes, size_t count, off_t at), (file, bytes, count, at))
+WRAP(ssize_t, pwrite64, WRITE, (int file, const void *bytes, size_t count, off64_t at), (file, bytes, count, at))
+WRAP(ssize_t, read, is_unreadable(file, count, -1), (int file, void *bytes, size_t count), (file, bytes, count))
+WRAP(ssize_t, pread, READ, (int file, void *bytes, size_t count, off_t at), (file, bytes, count, at))
+WRAP(ssize_t, pread64, READ, (int file, void *bytes, size_t count, off64_t at), (file, bytes, count, at))
+WRAP(int, fsync, fails(file, 0), (int file), (file))
+WRAP(int, fdatasync, fails(file, 0), (int file), (file))

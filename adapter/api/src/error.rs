@@ -59,6 +59,21 @@ pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
+/// The error numbers of a read that meets a bad block: a device error, a medium error, a failed checksum of the file
+/// system, and corrupt metadata of the file system.
+pub const BAD_BLOCK_ERRORS: &[i32] = &[
+    nix::libc::EIO,
+    nix::libc::ENODATA,
+    nix::libc::EBADMSG,
+    #[cfg(target_os = "linux")]
+    nix::libc::EUCLEAN,
+];
+
+/// Whether a read has failed because the disk cannot return what was written. That is corruption, like a flipped bit.
+pub fn is_bad_block(error: &io::Error) -> bool {
+    error.raw_os_error().is_some_and(|number| BAD_BLOCK_ERRORS.contains(&number))
+}
+
 /// Why a command did not return a normal reply.
 ///
 /// Commands propagate it with `?` from every keyspace operation, and the executor handles each case.

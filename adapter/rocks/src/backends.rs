@@ -17,7 +17,7 @@ impl Backend for EmbeddedAdapter {
     type Settings = NoSettings;
 
     fn open(context: &OpenContext<'_>, _: NoSettings) -> Result<Arc<dyn Adapter>, OpenError> {
-        Ok(Arc::new(Self::open(context.directory, context.options, context.sync_every_run)?))
+        shared(context, Self::open(context.directory, context.options, context.sync_every_run))
     }
 
     fn open_checkpoint(path: &Path) -> Result<Option<Box<dyn Snapshot>>, StorageError> {
@@ -33,7 +33,19 @@ impl Backend for KiwiAdapter {
     type Settings = NoSettings;
 
     fn open(context: &OpenContext<'_>, _: NoSettings) -> Result<Arc<dyn Adapter>, OpenError> {
-        Ok(Arc::new(Self::open(context.directory, context.options, context.sync_every_run)?))
+        shared(context, Self::open(context.directory, context.options, context.sync_every_run))
+    }
+}
+
+/// Opening also reads rows. Corruption among them is damage of the directory, so that a member replaces it.
+fn shared(
+    context: &OpenContext<'_>,
+    opened: Result<impl Adapter + 'static, OpenError>,
+) -> Result<Arc<dyn Adapter>, OpenError> {
+    match opened {
+        Ok(adapter) => Ok(Arc::new(adapter)),
+        Err(OpenError::Storage(error)) => Err(OpenError::storage(context.directory, error)),
+        Err(error) => Err(error),
     }
 }
 

@@ -1,9 +1,20 @@
-//! Classifies RocksDB's errors. Only the kind `Corruption` means damage. RocksDB's C API has no `errno`, so the cause of
-//! an I/O error comes from its text.
+//! Classifies RocksDB's errors. The kind `Corruption` means damage, and so does a bad block. RocksDB's C API has no
+//! `errno`, so the cause of an I/O error comes from its text.
 
+use std::io;
 use std::path::Path;
 
+use adapter_api::error::BAD_BLOCK_ERRORS;
 use adapter_api::{OpenError, StorageError};
+
+/// How RocksDB names the operations that read a file. A failed write says nothing about what is stored.
+const READS: [&str; 5] = [
+    "While pread ",
+    "While prefetching ",
+    "While reading file sequentially: ",
+    "While open a file for random read: ",
+    "While opening a file for sequentially reading: ",
+];
 
 /// What is behind an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,7 +23,7 @@ pub enum Cause {
     Locked,
     /// The disk, or a quota on it, is full.
     DiskFull,
-    /// What is there is not what was written, or a part of it is missing.
+    /// What is there is not what was written, or a part of it is missing or unreadable.
     Damaged,
     /// Anything else, such as missing permissions.
     Other,
@@ -27,7 +38,7 @@ fn classify(kind: rocksdb::ErrorKind, text: &str) -> Cause {
     let says = |what: &str| text.contains(what);
     // RocksDB wraps an I/O error in `Corruption` if it cannot open an intact file, for example for lack of descriptors.
     let wraps_io_error = says("IO error: ") && !says("No such file");
-    if kind == rocksdb::ErrorKind::Corruption && !wraps_io_error {
+    if kind == rocksdb::ErrorKind::Corruption && !wraps_io_error || names_bad_block(text) {
         Cause::Damaged
     } else if says("No space left on device") || says("Disk quota exceeded") {
         Cause::DiskFull
@@ -36,6 +47,17 @@ fn classify(kind: rocksdb::ErrorKind, text: &str) -> Cause {
     } else {
         Cause::Other
     }
+}
+
+fn names_bad_block(text: &str) -> bool {
+    // The description of an error number depends on the C library.
+    let is_named = |number: &i32| {
+        let error = io::Error::from_raw_os_error(*number).to_string();
+        error
+            .split_once(" (os error")
+            .is_some_and(|(description, _)| text.contains(&format!(": {description}")))
+    };
+    READS.iter().any(|read| text.contains(read)) && BAD_BLOCK_ERRORS.iter().any(is_named)
 }
 
 /// Classifies an error from opening the database in `dir`.
@@ -65,7 +87,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_error_kind_indicates_damage() {
+    fn a_bad_block_is_damage_only_when_it_is_read() {
+        let read = "IO error: While pread offset 8192 len 4101: /d/000009.sst";
+        for reason in ["Input/output error", "Bad message", "Structure needs cleaning"] {
+            assert_eq!(classify(ErrorKind::IOError, &format!("{read}: {reason}")), Cause::Damaged);
+            let opened = format!("Corruption: {read}: {reason} in file /d/MANIFEST-000005");
+            assert_eq!(classify(ErrorKind::Corruption, &opened), Cause::Damaged);
+            let written = format!("IO error: While appending to file: /d/000009.sst: {reason}");
+            assert_eq!(classify(ErrorKind::IOError, &written), Cause::Other);
+        }
+        assert_eq!(classify(ErrorKind::IOError, &format!("{read}: Cannot allocate memory")), Cause::Other);
+    }
+
+    #[test]
+    fn otherwise_only_the_error_kind_indicates_damage() {
         let appending = "IO error: No space left on device: While appending to file: /d/000004.log: No space left on device";
         assert_eq!(classify(ErrorKind::IOError, appending), Cause::DiskFull);
         let quota = "IO error: While open a file for appending: /d/000004.log: Disk quota exceeded";

@@ -25,8 +25,10 @@ pub(super) fn identify(
         return Err(if is_new { OpenError::Lost { path: path.to_owned() } } else { foreign(expected) });
     }
     let found = Extent::read(beside).map_err(|error| match error {
-        ReadError::Io(error) => bad_extent(format!("cannot be read ({error})")),
-        ReadError::Damaged => bad_extent(super::error::CORRUPT_EXTENT.to_owned()),
+        ReadError::Io(error) if !adapter::error::is_bad_block(&error) => {
+            bad_extent(format!("cannot be read ({error})"))
+        }
+        ReadError::Io(_) | ReadError::Damaged => bad_extent(super::error::CORRUPT_EXTENT.to_owned()),
         ReadError::Version(found) => {
             bad_extent(format!("has version {found}, which this binary does not support"))
         }

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read, Write};
 use zstd::bulk::{Compressor, Decompressor};
 
 use super::malformed;
-use crate::error::StorageError;
+use crate::error::{StorageError, is_bad_block};
 
 /// The maximum uncompressed size of a block, in bytes.
 const BLOCK: usize = 1 << 20;
@@ -195,17 +195,22 @@ impl<R: Read> BlockReader<R> {
 
 /// Fills `buffer`, reporting end of input as a truncated snapshot.
 pub(super) fn read_exact(input: &mut impl Read, buffer: &mut [u8]) -> Result<(), StorageError> {
-    input.read_exact(buffer).map_err(|error| match error.kind() {
+    input.read_exact(buffer).map_err(read_error)
+}
+
+fn read_error(error: std::io::Error) -> StorageError {
+    match error.kind() {
         ErrorKind::UnexpectedEof => malformed("truncated"),
+        _ if is_bad_block(&error) => malformed(format!("a block is unreadable: {error}")),
         _ => StorageError::io("read a snapshot")(error),
-    })
+    }
 }
 
 fn read_some(input: &mut impl Read, buffer: &mut [u8]) -> Result<usize, StorageError> {
     loop {
         match input.read(buffer) {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            result => return result.map_err(StorageError::io("read a snapshot")),
+            result => return result.map_err(read_error),
         }
     }
 }

@@ -13,6 +13,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use adapter_api::durable_file;
+use adapter_api::error::is_bad_block;
 
 use super::checkpoint::SCRUB_DIRECTORY;
 use crate::embedded::db::store::{Setup, Store};
@@ -89,6 +90,9 @@ impl DataDir {
                 }
                 self.switch_to(0)?;
                 Ok(0)
+            }
+            Err(error) if is_bad_block(&error) || error.kind() == ErrorKind::InvalidData => {
+                Err(damaged(&format!("CURRENT cannot be read: {error}")))
             }
             Err(error) => Err(OpenError::io(&path)(error)),
         }

@@ -130,6 +130,7 @@ impl Span {
             let reason = format!("{file} cannot be read: {error}");
             match error.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => wrong(reason),
+                _ if adapter::error::is_bad_block(&error) => wrong(reason),
                 _ => DiskError::Unreadable(reason),
             }
         })?;

@@ -31,7 +31,10 @@ pub(in crate::log_store) fn load(
     data: DataId,
     accepts_losses: bool,
 ) -> Result<Loaded, OpenError> {
-    let unreadable = |error: io::Error| OpenError::from_io(directory, &error);
+    let unreadable = |error: io::Error| match adapter::error::is_bad_block(&error) {
+        true => OpenError::damaged(directory, error),
+        false => OpenError::from_io(directory, &error),
+    };
     let damaged = |reason: String| OpenError::damaged(directory, reason);
     let (mut found, mut spare) = (BTreeMap::new(), Vec::new());
     for path in list(directory).map_err(unreadable)? {

@@ -1,4 +1,4 @@
-//! One flipped bit in a snapshot or the log.
+//! One flipped bit or bad block in a snapshot or the log.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -29,17 +29,27 @@ fn flip(path: &Path, at: usize) {
     file.sync_all().unwrap();
 }
 
-/// Flips a bit in the middle of the largest file with this extension.
-pub(super) fn flip_largest(directory: &Path, extension: &str) {
-    let size = |path: &PathBuf| fs::metadata(path).map_or(0, |file| file.len() as usize);
+/// The largest file with this extension, and its size.
+pub(super) fn largest(directory: &Path, extension: &str) -> (PathBuf, u64) {
     let found =
         files(directory).into_iter().filter(|path| path.extension().is_some_and(|it| it == extension));
-    let largest = found.max_by_key(size).unwrap();
-    flip(&largest, size(&largest) / 2);
+    let sized = found.filter_map(|path| fs::metadata(&path).ok().map(|file| (path, file.len())));
+    sized.max_by_key(|(_, size)| *size).unwrap()
 }
 
-/// Flips a bit of [`MARKER`] in the segments or the journal.
+/// Flips a bit in the middle of the largest file with this extension.
+pub(super) fn flip_largest(directory: &Path, extension: &str) {
+    let (path, size) = largest(directory, extension);
+    flip(&path, size as usize / 2);
+}
+
 fn flip_in_log(cluster: &Cluster, index: usize) {
+    let (at, path) = find_in_log(cluster, index);
+    flip(&path, at);
+}
+
+/// Finds [`MARKER`] in the segments or the journal.
+fn find_in_log(cluster: &Cluster, index: usize) -> (usize, PathBuf) {
     let is_log =
         |path: &PathBuf| ["/segment-", "/journal-"].iter().any(|name| path.to_string_lossy().contains(name));
     let found = files(&data_dir(cluster, index).join("log")).into_iter().filter(is_log).find_map(|path| {
@@ -52,8 +62,7 @@ fn flip_in_log(cluster: &Cluster, index: usize) {
         .unwrap();
         Some((start.windows(MARKER.len()).position(|bytes| bytes == MARKER.as_bytes())?, path))
     });
-    let (at, path) = found.unwrap();
-    flip(&path, at);
+    found.unwrap()
 }
 
 fn write_marker(cluster: &Cluster) {
@@ -108,6 +117,27 @@ fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
         is_rebuilt(&mut cluster, 1);
         assert_eq!(get(&cluster, 1, "marked").as_deref(), Some(MARKER));
     });
+}
+
+#[test]
+#[ignore = "make test-all: fault injection"]
+fn a_log_with_a_bad_block_is_rebuilt_after_a_scrub_or_a_start() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &SCRUB).with_shipped_config("");
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    write_marker(&cluster);
+    for (index, restarts) in [(1, true), (2, false)] {
+        if restarts {
+            cluster.kill(index);
+        }
+        let (at, path) = find_in_log(&cluster, index);
+        let _block = disks[index].break_block(&path, at as u64);
+        if restarts {
+            cluster.launch(index);
+        }
+        is_rebuilt(&mut cluster, index);
+    }
 }
 
 #[test]

@@ -1,10 +1,14 @@
 //! A corrupt storage is rebuilt from a peer. Its node keeps its id, its log and its vote.
 
+mod bad_blocks;
+
 use std::fs;
+use std::path::PathBuf;
 
 use redis::Commands;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
+use tests::disk_fault::Disk;
 use tests::engine::{self, Engine};
 use tests::http;
 
@@ -18,13 +22,17 @@ const KEYS: usize = 400;
 /// A cluster whose values are in SST files and in snapshots, and no longer in the log.
 struct Filled {
     cluster: Cluster,
+    disks: Vec<Disk>,
     values: Vec<Vec<u8>>,
 }
 
 impl Filled {
     fn start(engine: Engine, settings: &[(&str, &str)]) -> Self {
         let settings = [settings, &[("raft.keep_entries", "0"), ("storage.keep_values", "1KiB")]].concat();
-        let cluster = Cluster::start_shipped(&[engine; 3], &settings);
+        let mut cluster = Cluster::prepare(&[engine; 3], &settings).with_shipped_config("");
+        let disks = Disk::give_all(&mut cluster);
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
         let values: Vec<_> = tests::seed::noise(KEYS * 1000).chunks(1000).map(<[u8]>::to_vec).collect();
         let () = cluster.connect(0).mset(&values.iter().enumerate().collect::<Vec<_>>()).unwrap();
         cluster.settle();
@@ -32,7 +40,7 @@ impl Filled {
             run(&cluster, index, "SAVE");
             wait_for("the purge", || cluster.status(index).unwrap().purged > 0);
         }
-        Self { cluster, values }
+        Self { cluster, disks, values }
     }
 
     /// Empties the caches, so that commands read the files.
@@ -43,9 +51,13 @@ impl Filled {
         self
     }
 
-    fn corrupt(&self, index: usize) {
+    fn storage(&self, index: usize) -> PathBuf {
         let storage = if self.cluster.nodes[index].engine.is_kiwi() { "index" } else { "data" };
-        flip_largest(&data_dir(&self.cluster, index).join(storage), "sst");
+        data_dir(&self.cluster, index).join(storage)
+    }
+
+    fn corrupt(&self, index: usize) {
+        flip_largest(&self.storage(index), "sst");
     }
 
     fn read_all(&self, index: usize) {
