@@ -10,6 +10,7 @@
 //! | The storage has diverged | by the [comparison] or an operator | quarantine, save its content, rebuild from a peer | [`divergence`], [`task`], [`from_peer`] |
 //! | A command kills the node | at startup, by [`crate::voiding`] | park; void it, or rebuild from a peer that has applied it | [`crate::voiding`] |
 //! | The storage has applied a voided command | when the node learns the decision | as for a divergence | [`overruled`] |
+//! | The storage is corrupt, and no peer is sound | by a failed fetch | rebuild from the local snapshot and log, if they are intact | [`from_self`] |
 //! | The storage is too corrupt to open | at startup, by the engine | move it aside, restore the local snapshot | [`refetch`] |
 //! | The snapshot is corrupt | by the [scrub] | take a new one from the storage | [scrub] |
 //! | A snapshot to restore is corrupt or missing | at startup, by [opening] | fetch one from a peer | [`refetch`] |
@@ -31,6 +32,7 @@ pub(crate) mod conflict;
 pub(crate) mod corruption;
 pub(crate) mod divergence;
 mod from_peer;
+mod from_self;
 pub(crate) mod log_check;
 pub(crate) mod overruled;
 pub(crate) mod rebuild;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::divergence;
+use super::from_self::OwnFiles;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::health::alarms::Kind;
 use crate::host::blocking_io;
@@ -101,9 +102,12 @@ impl Repair {
             }
             self.await_successor().await;
             let (mut failures, mut is_kept) = (0, false);
+            let mut own = OwnFiles::new(self.replica.config.load().node.data_dir.clone());
             while let Some(fault) = self.replica.quarantine.fault() {
                 let began = Instant::now();
-                if let Err(error) = self.attempt(&fault, &mut is_kept).await {
+                if let Err(error) = self.attempt(&fault, &mut is_kept).await
+                    && !own.rebuild(&self.keeper.shared, &fault).await
+                {
                     tracing::warn!(%error, "the storage cannot be rebuilt yet");
                     failures = MAX_BACKOFF_STEPS.min(failures + 1);
                     sleep(attempts::pause(failures, began.elapsed() / 4)).await;
