@@ -9,9 +9,12 @@
 //! | less | `ForDeletions` | `R / 4`; the storage gets the rest, to flush and compact |
 //! | less than `R / 8` | `Exhausted` | what is left, for votes |
 //!
-//! The first row also needs room for what the storage has not flushed yet.
+//! The first row also needs room for what the storage has not flushed yet, and for the work that frees the space of deleted
+//! data: a compaction, and the [next dump](next_dump).
 //!
 //! The log gets the last quarter a step at a time, when a write fails, so another program has little chance to take it.
+
+mod next_dump;
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -22,10 +25,12 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+pub(crate) use adapter::disk::free_and_total;
 use adapter::error::is_disk_full;
 use adapter::{Adapter, Batch, Reply, Run, StorageError};
 
 use crate::apply::parts::{self, AppliedRun};
+use self::next_dump::NextDump;
 use crate::host;
 
 /// How often the free space is measured, and a failed write is retried.
@@ -63,20 +68,14 @@ impl Room {
         [Self::Enough, Self::ForDeletions, Self::Exhausted][usize::from(stored.load(Relaxed))]
     }
 
-    fn next(self, available: u64, unflushed: u64, reserve: u64) -> Self {
+    fn next(self, available: u64, pending: u64, reserve: u64) -> Self {
         let enough = if self == Self::Enough { reserve + reserve / 2 } else { 2 * reserve };
         match available {
-            _ if available.saturating_sub(unflushed) >= enough => Self::Enough,
+            _ if available.saturating_sub(pending) >= enough => Self::Enough,
             _ if available >= reserve / 8 => Self::ForDeletions,
             _ => Self::Exhausted,
         }
     }
-}
-
-/// The free and the total bytes of the file system that holds `path`.
-pub(crate) fn free_and_total(path: &Path) -> Option<[u64; 2]> {
-    let disk = nix::sys::statvfs::statvfs(path).ok()?;
-    Some([disk.blocks_available(), disk.blocks()].map(|blocks| blocks.saturating_mul(disk.fragment_size())))
 }
 
 /// The state of a node's disk.
@@ -86,6 +85,8 @@ pub(crate) struct DiskSpace {
     held: AtomicU64,
     measured: AtomicU8,
     shortage: Mutex<Shortage>,
+    is_short: AtomicBool,
+    pub(crate) next_dump: NextDump,
     /// Whether the last append was declined.
     has_declined: AtomicBool,
     /// The [`Room`] for the writes of clients, which also depends on the other members.
@@ -99,11 +100,12 @@ pub(crate) struct DiskSpace {
     is_closed: AtomicBool,
 }
 
-/// What has been measured since the disk became full.
+/// What has been measured while the disk was full.
 #[derive(Debug, Default)]
 struct Shortage {
     /// The measurements in a row with room for a flush and a compaction.
     streak: u64,
+    /// It outlasts a shortage, because clients may delete keys between two.
     peak_live_bytes: u64,
 }
 
@@ -156,6 +158,11 @@ impl DiskSpace {
         if self.waiting.load(Relaxed) > 0 { Room::Exhausted } else { Room::load(&self.measured) }
     }
 
+    /// Whether the disk is full, or has room for only a few compactions.
+    pub(crate) fn is_short(&self) -> bool {
+        self.room() != Room::Enough || self.is_short.load(Relaxed)
+    }
+
     pub(crate) fn for_clients(&self) -> Room {
         Room::load(&self.for_clients)
     }
@@ -204,7 +211,10 @@ impl DiskSpace {
         // After a failed flush, a storage resumes only once a write buffer fits, which a small reserve does not cover.
         let uncovered =
             (config.load().storage.write_buffer_bytes as u64).saturating_sub(reserve).min(4 * reserve);
-        let room = Room::load(&self.measured).next(free + held, unflushed + uncovered, reserve);
+        let compaction = storage.compaction_bytes();
+        self.is_short.store(adapter::disk::is_short(free, compaction), Relaxed);
+        let workspace = uncovered.max(compaction + self.next_dump.bytes(free, || storage.live_bytes()));
+        let room = Room::load(&self.measured).next(free + held, unflushed + workspace, reserve);
         // A failed flush removes its file, so the disk may look as if it had room.
         let room = if storage.is_out_of_space() { room.max(Room::ForDeletions) } else { room };
         self.measured.store(room as u8, Relaxed);
@@ -221,7 +231,7 @@ impl DiskSpace {
         }
         let mut shortage = self.shortage.lock().unwrap_or_else(PoisonError::into_inner);
         if room == Room::Enough {
-            *shortage = Shortage::default();
+            shortage.streak = 0;
         }
         room != Room::Enough && shortage.reclaim(storage, free >= unflushed.max(reserve / 2))
     }

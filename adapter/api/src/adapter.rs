@@ -289,6 +289,12 @@ pub trait Adapter: Send + Sync + 'static {
         0
     }
 
+    /// An estimate of the free disk space that the storage needs to reclaim the space of deleted data. Clients may not
+    /// fill it.
+    fn compaction_bytes(&self) -> u64 {
+        0
+    }
+
     /// Whether the storage can serve requests.
     fn health(&self) -> Health;
 

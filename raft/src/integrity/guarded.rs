@@ -300,6 +300,10 @@ impl Adapter for Guarded {
         self.storage.is_out_of_space()
     }
 
+    fn compaction_bytes(&self) -> u64 {
+        self.storage.compaction_bytes()
+    }
+
     fn unflushed_bytes(&self) -> u64 {
         self.storage.unflushed_bytes()
     }

@@ -97,6 +97,8 @@ pub(super) async fn bound_log(
         let (measured, disk) = (keeper.clone(), log.clone());
         let measuring = spawn_blocking(move || (measured.footprint(), disk.free_disk_bytes()));
         let Ok((footprint, free_disk)) = measuring.await else { return };
+        let covered = snapshot.and_then(|snapshot| sizes.at(snapshot.index));
+        log.space().next_dump.note_snapshot(footprint, covered.unwrap_or(0));
         let (log_bytes, least) = (log.log_bytes(), config.load().raft.snapshot_log_bytes);
         let Some(reason) = due(log_bytes, least, footprint, free_disk) else { continue };
         match reason {
@@ -182,10 +184,15 @@ impl Sizes {
         }
     }
 
+    /// The bytes that were appended up to the last sample at or before `end`.
+    fn at(&self, end: u64) -> Option<u64> {
+        let behind = self.0.partition_point(|(index, _)| *index <= end);
+        behind.checked_sub(1).map(|at| self.0[at].1)
+    }
+
     /// The last sampled index that is at least `bytes` before `end`; 0 if there is none.
     fn before(&self, end: u64, bytes: u64) -> u64 {
-        let behind = self.0.partition_point(|(index, _)| *index <= end);
-        let Some((_, at_end)) = behind.checked_sub(1).map(|at| self.0[at]) else { return 0 };
+        let Some(at_end) = self.at(end) else { return 0 };
         let found = self.0.partition_point(|(_, size)| size + bytes <= at_end);
         found.checked_sub(1).map_or(0, |at| self.0[at].0)
     }

@@ -15,7 +15,7 @@ use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::files::{self, Meta};
 use super::machine::Machine;
 use super::reserve::{Reserve, ReserveCheckingWriter};
-use super::{attempts, checkpoints};
+use super::{SnapshotStore, attempts, checkpoints};
 use crate::TypeConfig;
 use crate::health::alarms::Kind;
 use crate::host;
@@ -135,6 +135,20 @@ impl SnapshotBuilder {
         .await?
     }
 
+    async fn relink(&self) -> Result<(), BuildError> {
+        let (shared, epoch) = (Arc::clone(&self.shared), self.shared.quarantine.epoch());
+        let (mark, directory) = self.link_files().await?;
+        host::spawn_blocking(move || {
+            checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
+            let is_sound = !shared.quarantine.is_active() && shared.quarantine.epoch() == epoch;
+            if is_sound && mark.upload.is_none() {
+                shared.files.publish(&files::meta(&mark), directory)?;
+            }
+            Ok(())
+        })
+        .await?
+    }
+
     /// Creates an unpublished checkpoint of what the storage has flushed.
     async fn link_files(&self) -> Result<(AppliedMetadata, SnapshotFile), BuildError> {
         let shared = Arc::clone(&self.shared);
@@ -172,6 +186,18 @@ impl SnapshotBuilder {
             drop(turn);
             // Cannot fail: `self.shared` owns the sender.
             let _ = progress.changed().await;
+        }
+    }
+}
+
+impl SnapshotStore {
+    /// Replaces the newest snapshot by a checkpoint of what the storage has flushed, which frees the files that have been
+    /// compacted since. A regular snapshot begins with a flush, which may need that very space. openraft is not told, so
+    /// the log stays.
+    pub(crate) async fn relink(&self) {
+        let builder = SnapshotBuilder { shared: Arc::clone(&self.shared) };
+        if let Err(error) = builder.relink().await {
+            tracing::debug!(%error, "cannot renew the checkpoint");
         }
     }
 }
@@ -223,10 +249,10 @@ fn write(
     let _making = Making::begin(taken_at);
     let file = shared.files.unfinished(&files::meta(&mark));
     let out = ReserveCheckingWriter(LargeFile::create(&file.path)?, Reserve::beside(&file.path));
-    let mut out = BufWriter::with_capacity(BUFFER, out);
+    let mut out = BufWriter::with_capacity(BUFFER, shared.log.space().next_dump.count(out));
     content.write(mark.origin(shared.cluster_id.clone()), &mut out)?;
     out.flush()?;
-    out.get_ref().0.finish()?;
+    out.get_ref().get_ref().0.finish()?;
     publish(shared, &mark, file, changes, began, epoch)
 }
 

@@ -5,11 +5,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use adapter_api::disk::{free_and_total, is_short};
+
 use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
 
-/// The pause after a compaction, as a multiple of its duration.
+/// The pause after a compaction, as a multiple of its duration. There is none after a success on a short disk.
 const PAUSE_FACTOR: u32 = 10;
+/// A checkpoint keeps the files that a compaction has replaced. On a short disk, the next range waits this long for its
+/// renewal.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often the free space is measured meanwhile.
+const RELEASE_POLL: Duration = Duration::from_millis(50);
+/// A checkpoint that keeps less may not be renewed.
+const MIN_RELEASED: u64 = 6 << 20;
 /// Fewer evicted bytes are not worth a compaction.
 const MIN_EVICTED: u64 = 64 << 20;
 
@@ -24,7 +33,7 @@ pub(crate) struct Reclaimer {
 #[derive(Default)]
 struct LastCompaction {
     is_running: bool,
-    /// The applied index at its start. Compacting again at the same index would gain nothing.
+    /// The applied index at its start, unless it has failed. Compacting again at the same index would gain nothing.
     index: Option<u64>,
     /// The earliest start of the next compaction.
     rests_until: Option<Instant>,
@@ -57,19 +66,46 @@ impl Reclaimer {
         }
         let last = Arc::clone(&self.last);
         let work = move |is_stopping: &AtomicBool| {
-            let began = Instant::now();
-            if let Err(error) = store.compact_all(|| is_stopping.load(Ordering::Acquire)) {
+            let (began, mut waited, mut free) = (Instant::now(), Duration::ZERO, free_bytes(&store));
+            let compacted = store.compact_all(|| {
+                waited += wait_for_release(&store, free, is_stopping);
+                free = free_bytes(&store);
+                is_stopping.load(Ordering::Acquire)
+            });
+            let mut pause =
+                began.elapsed().saturating_sub(waited).max(Duration::from_millis(1)) * PAUSE_FACTOR;
+            if let Err(error) = &compacted {
                 tracing::warn!(%error, "cannot reclaim the space of deleted data for now");
+            } else if is_short(free_bytes(&store), store.compaction_bytes()) {
+                pause = Duration::ZERO;
             }
-            let took = began.elapsed().max(Duration::from_millis(1));
             let mut last = lock(&last);
-            (last.is_running, last.rests_until) = (false, Instant::now().checked_add(took * PAUSE_FACTOR));
+            last.index = compacted.is_ok().then_some(index);
+            (last.is_running, last.rests_until) = (false, Instant::now().checked_add(pause));
         };
         if let Err(error) = self.thread.run("reclaim", work) {
             tracing::warn!(%error, "cannot start the thread that reclaims disk space");
             *lock(&self.last) = LastCompaction::default();
         }
     }
+}
+
+fn free_bytes(store: &Store) -> u64 {
+    free_and_total(store.db().path()).map_or(u64::MAX, |[free, _]| free)
+}
+
+/// On a short disk, waits until about as many bytes are free as `before`. Returns how long that took.
+fn wait_for_release(store: &Store, before: u64, is_stopping: &AtomicBool) -> Duration {
+    let began = Instant::now();
+    let is_held =
+        |free| before.saturating_sub(free) > MIN_RELEASED && is_short(free, store.compaction_bytes());
+    while is_held(free_bytes(store))
+        && began.elapsed() < RELEASE_TIMEOUT
+        && !is_stopping.load(Ordering::Acquire)
+    {
+        std::thread::sleep(RELEASE_POLL);
+    }
+    began.elapsed()
 }
 
 fn lock(last: &Mutex<LastCompaction>) -> MutexGuard<'_, LastCompaction> {

@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio_util::task::AbortOnDropHandle;
+
 use super::replica::Replica;
 use crate::disk_space::{INTERVAL, Room, STUCK};
 use crate::election::majority::is_quorum;
@@ -20,6 +22,8 @@ use crate::types::NodeId;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The alarms of the others are looked up once in this many measurements.
 const CHECK_PEERS_EVERY: u64 = 5;
+/// On a short disk, the checkpoint is measured once in this many measurements.
+const RELEASE_EVERY: u64 = 2;
 /// A checkpoint that keeps more than this on disk by itself is renewed. It exceeds the size of its manifest.
 const MAX_PINNED_BYTES: u64 = 5 << 20;
 
@@ -33,13 +37,19 @@ pub(super) struct DiskWatch {
 impl DiskWatch {
     pub(super) async fn run(self) {
         let (space, mut is_peer_full) = (self.replica.log.space(), false);
+        let mut release: Option<AbortOnDropHandle<()>> = None;
         for tick in 0_u64.. {
+            space.next_dump.note_log(self.replica.log.appended_bytes());
             let may_reclaim = space.measure(&self.replica.config, &*self.replica.adapter).await;
             self.alarms.set(Kind::DiskFull, space.alarm());
             space.quorum_headroom.set(self.quorum_headroom(space.headroom.get()));
             if tick.is_multiple_of(CHECK_PEERS_EVERY) {
                 is_peer_full =
                     self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
+            }
+            let is_release_due = space.is_short() && tick.is_multiple_of(RELEASE_EVERY);
+            if is_release_due && release.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+                release = Some(super::spawn(release_files(self.keeper.clone())));
             }
             let own = space.room();
             let is_any_full = own != Room::Enough || is_peer_full;
@@ -87,6 +97,14 @@ impl DiskWatch {
             // An error means that the node is stopping.
             let _ = self.replica.raft.trigger().snapshot().await;
         }
+    }
+}
+
+/// Frees the files that compactions have replaced, so that the next ones have room.
+async fn release_files(snapshots: SnapshotStore) {
+    let measured = snapshots.clone();
+    if spawn_blocking(move || measured.footprint()).await.is_ok_and(is_pinning) {
+        snapshots.relink().await;
     }
 }
 

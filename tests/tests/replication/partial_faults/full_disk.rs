@@ -1,6 +1,6 @@
 //! Real file systems that fill up. Mounting them needs root. `PROVE_SECONDS` repeats the fault on all disks.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use redis::{Commands, Connection};
 use tests::ask::{ask, connect, text_of, wait_for};
@@ -161,6 +161,26 @@ fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_fo
 
 #[test]
 #[ignore = "make test-all: needs root"]
+fn without_the_leader_a_full_follower_that_lags_leaves_only_local_reads() {
+    let (mut cluster, _disks) = start(Engine::Embedded, &[]);
+    let leader = cluster.leader();
+    let (full, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let filler = Filler::start(&data_dir(&cluster, full));
+    wait_for_alarm(&cluster, full, full, "disk-full");
+    // This exceeds the reserve of 16 MiB.
+    write_large(&cluster, leader, 100);
+    run(&cluster, leader, "SET key yes");
+    assert_eq!(get(&cluster, other, "key").as_deref(), Some("yes"));
+    cluster.kill(leader);
+    let read = |line| ask::<String>(&mut cluster.connect(other), line);
+    assert!(read("GET key").is_err());
+    assert_eq!(read("RAFT.READ eventual GET key").unwrap(), "yes");
+    drop(filler);
+    wait_for("a linearizable read", || read("GET key").is_ok_and(|value| value == "yes"));
+}
+
+#[test]
+#[ignore = "make test-all: needs root"]
 fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
     let (cluster, _disks) = start(Engine::Embedded, &[]);
     let (mut connection, value, mut keys) = (cluster.connect(cluster.leader()), noise(256 << 10), 0);
@@ -173,6 +193,47 @@ fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
     (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
     cluster.settle();
     cluster.assert_equal_digests();
+}
+
+#[test]
+#[ignore = "make test-all: needs root"]
+fn a_cluster_of_one_reuses_the_space_of_every_other_key() {
+    const BATCH: usize = 64;
+    const VALUE_BYTES: usize = 16 << 10;
+    // A dump would compress values that repeat within one of its blocks.
+    let values = noise(2 * BATCH * VALUE_BYTES);
+    let write = |batch: usize| {
+        let values = values.chunks(VALUE_BYTES).skip(batch % 2 * BATCH).take(BATCH);
+        redis::Cmd::mset(&(batch * BATCH..).zip(values).collect::<Vec<_>>())
+    };
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::prepare(&[engine], &[]).with_shipped_config("");
+        let _disk = Disk::mount(&data_dir(&cluster, 0), "450m").unwrap();
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
+        let (mut connection, mut batches, mut accepted_at) = (cluster.connect(0), 0, Instant::now());
+        // The first refusals end when the log has been purged.
+        while accepted_at.elapsed() < Duration::from_secs(6) {
+            if is_accepted(&mut connection, &write(batches)) {
+                (batches, accepted_at) = (batches + 1, Instant::now());
+            } else {
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        }
+        println!("full with {batches} MiB");
+        let deleted: Vec<usize> = (0..batches * BATCH).step_by(2).collect();
+        assert_eq!(connection.del(&deleted), Ok(deleted.len()));
+        let added = batches / 4;
+        for batch in batches..batches + added {
+            wait_for("free space", || is_accepted(&mut connection, &write(batch)));
+        }
+        wait_for_no_alarm(&cluster, 0);
+        cluster.kill(0);
+        cluster.launch_all();
+        let mut connection = cluster.connect(0);
+        assert_eq!(ask(&mut connection, "DBSIZE"), Ok(deleted.len() + added * BATCH));
+        assert!(connection.get::<_, Vec<u8>>(1).unwrap() == values[VALUE_BYTES..2 * VALUE_BYTES]);
+    });
 }
 
 #[test]

@@ -10,8 +10,8 @@ use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
 
-/// A family is compacted in this many key ranges, so that the work can be cancelled between them.
-const PARTS: u64 = 32;
+/// A range of a full compaction ends at this size, because a shutdown waits for it.
+const MAX_RANGE_BYTES: u64 = 128 << 20;
 
 impl Store {
     /// The approximate size of the SST files plus unflushed data, in bytes.
@@ -29,6 +29,23 @@ impl Store {
         let (state, stored) = (self.state(), self.content_bytes());
         // Files are compressed, and values may be on another storage.
         if state.is_extended { state.live_bytes.min(stored) } else { stored }
+    }
+
+    /// About how much free disk space the largest compaction needs. After one has failed for lack of space, RocksDB waits
+    /// for room for its whole input.
+    pub(crate) fn compaction_bytes(&self) -> u64 {
+        let of = |family| {
+            let cf = self.cf(family).ok()?;
+            let base = self.db.property_int_value_cf(cf, "rocksdb.base-level").ok()??;
+            // Below a heading, each line ends with the size of a level in MiB.
+            let table = self.db.property_value_cf(cf, "rocksdb.levelstats").ok()??;
+            let sizes = table.lines().filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
+            let levels: Vec<u64> = sizes.map(|size| size << 20).collect();
+            // The files of level 0 overlap everything, so they are compacted at once, whatever the limit.
+            let top = levels.first()? + levels.get(base as usize)?;
+            Some(top.max(self.geometry.compaction.min(levels.iter().sum())))
+        };
+        Family::ALL.into_iter().filter_map(of).max().unwrap_or(0)
     }
 
     /// The approximate size of a key range in the SST files, in bytes.
@@ -70,28 +87,51 @@ impl Store {
         }
     }
 
-    /// Compacts all files. Stops early once `is_over` returns true.
-    pub(crate) fn compact_all(&self, is_over: impl Fn() -> bool) -> Result<(), StorageError> {
+    /// Compacts all files, a range at a time. Calls `is_over` before each range, and stops once it returns true.
+    pub(crate) fn compact_all(&self, mut is_over: impl FnMut() -> bool) -> Result<(), StorageError> {
         self.lock_and_drain()?;
-        let next_version = self.state().next_version;
         let mut options = CompactOptions::default();
         // Automatic compactions continue concurrently, so that writes do not stall.
         options.set_exclusive_manual_compaction(false);
+        let mut result = Ok(());
         for family in Family::ALL {
-            let cf = self.cf(family)?;
-            // Every key starts with a big-endian number: a version, a key hash or a time.
-            let behind = if Family::VERSIONED.contains(&family) { next_version } else { u64::MAX };
-            let start = |part: u64| (behind / PARTS * part).to_be_bytes();
-            for part in 0..PARTS {
+            for range in self.range_bounds(family)?.windows(2) {
                 if is_over() {
-                    return Ok(());
+                    return result;
                 }
-                let end = (part + 1 < PARTS).then(|| start(part + 1));
-                if end != Some(start(part)) {
-                    self.db.compact_range_cf_opt(cf, Some(start(part)), end, &options);
+                // The C API drops the result of a manual compaction.
+                let errors = self.property("rocksdb.background-errors");
+                self.db.compact_range_cf_opt(
+                    self.cf(family)?,
+                    range[0].as_ref(),
+                    range[1].as_ref(),
+                    &options,
+                );
+                if self.property("rocksdb.background-errors") != errors {
+                    // Another family may still free space.
+                    let reason = format!("RocksDB has failed in the column family {}", family.name());
+                    result = Err(StorageError::Engine { what: "compact its files", reason });
+                    break;
                 }
             }
         }
-        Ok(())
+        result
+    }
+
+    /// Divides a family into ranges that are each well within the limit of a compaction. `None` is an open end.
+    fn range_bounds(&self, family: Family) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let mut files = self.db.live_files().map_err(self.faults.record("list its files"))?;
+        files.retain(|file| file.column_family_name == family.name());
+        files.sort_by(|left, right| left.end_key.cmp(&right.end_key));
+        let (mut bounds, mut bytes) = (vec![None], 0);
+        for file in files {
+            bytes += file.size as u64;
+            if bytes >= (self.geometry.compaction / 2).min(MAX_RANGE_BYTES) {
+                bounds.push(file.end_key);
+                bytes = 0;
+            }
+        }
+        bounds.push(None);
+        Ok(bounds)
     }
 }

@@ -10,7 +10,7 @@
 //! | [`state`] | the state record: position, clock, counts |
 //! | [`commit_lock`] | the lock under which runs become visible |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
-//! | [`options`] | RocksDB's options |
+//! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the size of the disk |
 //! | [`record_cache`] | the write buffer and cache for records |
 //! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`effects`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
@@ -31,6 +31,7 @@ pub(crate) mod databases;
 pub(crate) mod effects;
 pub(crate) mod entries;
 mod faults;
+mod geometry;
 pub(crate) mod key_range;
 pub(crate) mod multi_get;
 pub(crate) mod names;

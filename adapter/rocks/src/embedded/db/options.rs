@@ -3,6 +3,7 @@
 use conf::config::Storage;
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Error, LogLevel, Options};
 
+use crate::embedded::db::geometry::Geometry;
 use crate::embedded::db::schema::Family;
 
 /// Bloom filter bits per key: a false positive rate of about 1 %.
@@ -21,10 +22,10 @@ const INSERT_HINT_OPTION: &str = "memtable_insert_with_hint_prefix_extractor=roc
 const INFO_LOG: usize = 4 * 1024 * 1024;
 
 /// The options of the whole database.
-pub(crate) fn database(config: &Storage) -> Options {
+pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     let mut options = Options::default();
     options.set_atomic_flush(true);
-    options.set_db_write_buffer_size(config.write_buffer_bytes);
+    options.set_db_write_buffer_size(geometry.write_buffer);
     options.set_max_background_jobs(2);
     options.set_max_open_files(i32::try_from(config.max_open_files).unwrap_or(i32::MAX));
     // There is a single writer, so concurrent memtable inserts would only add overhead.
@@ -42,7 +43,7 @@ pub(crate) fn database(config: &Storage) -> Options {
 }
 
 /// The options of one column family; all share one block cache.
-pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<Options, Error> {
+pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Result<Options, Error> {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     table.set_bloom_filter(FILTER_BITS, false);
@@ -61,11 +62,14 @@ pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<
     let mut options = Options::default().get_options_from_string(INSERT_HINT_OPTION)?;
     options.set_block_based_table_factory(&table);
     // The effective limit is that of all families together, set on the database.
-    options.set_write_buffer_size(config.write_buffer_bytes);
+    options.set_write_buffer_size(geometry.write_buffer);
     options.set_max_write_buffer_number(2);
     // Every family allocates in such blocks; with RocksDB's default, empty families would fill a small buffer.
-    options.set_arena_block_size((config.write_buffer_bytes / ARENA_BLOCKS).clamp(4 * 1024, 1024 * 1024));
+    options.set_arena_block_size((geometry.write_buffer / ARENA_BLOCKS).clamp(4 * 1024, 1024 * 1024));
     options.set_level_compaction_dynamic_level_bytes(true);
+    options.set_target_file_size_base(geometry.file);
+    options.set_max_bytes_for_level_base(geometry.base_level);
+    options.set_max_compaction_bytes(geometry.compaction);
     options.set_compression_per_level(&compression());
     // No compaction on deletion: keys are spread by their hash, so one small file of tombstones overlaps all the data.
     // The upkeep thread compacts tombstones where that pays.

@@ -15,6 +15,7 @@ use rocksdb::{
 };
 
 use super::faults::Faults;
+use super::geometry::Geometry;
 use crate::embedded::db::chores::MaintenanceQueue;
 use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
@@ -74,6 +75,7 @@ pub(crate) struct Store {
     pub(super) writing: Mutex<()>,
     pub(super) tombstones: Tombstones,
     pub(super) faults: Faults,
+    pub(super) geometry: Geometry,
     /// Declared after `db`, so that the directory is removed once the database is closed.
     removal: Removal,
 }
@@ -163,12 +165,13 @@ impl Store {
 
     fn open_db(dir: &Path, setup: &Setup, access: Access) -> Result<Self, OpenError> {
         let create = access == Access::Create;
-        let mut database = options::database(&setup.storage);
+        let geometry = Geometry::of(dir, &setup.storage);
+        let mut database = options::database(&setup.storage, geometry);
         database.create_if_missing(create);
         database.create_missing_column_families(create);
         let cache = Cache::new_lru_cache(setup.storage.block_cache_bytes);
         let describe = |family: &Family| {
-            let options = options::family(&setup.storage, *family, &cache)?;
+            let options = options::family(geometry, *family, &cache)?;
             Ok(ColumnFamilyDescriptor::new(family.name(), options))
         };
         let families = Family::ALL.iter().map(describe).collect::<Result<Vec<_>, _>>();
@@ -207,6 +210,7 @@ impl Store {
             writing: Mutex::default(),
             tombstones: Tombstones::default(),
             faults: Faults::default(),
+            geometry,
             removal: Removal::of(dir),
         })
     }
