@@ -29,8 +29,8 @@ pub(crate) use adapter::disk::free_and_total;
 use adapter::error::is_disk_full;
 use adapter::{Adapter, Batch, Reply, Run, StorageError};
 
-use crate::apply::parts::{self, AppliedRun};
 use self::next_dump::NextDump;
+use crate::apply::parts::{self, AppliedRun};
 use crate::host;
 
 /// How often the free space is measured, and a failed write is retried.

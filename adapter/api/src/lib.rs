@@ -15,8 +15,8 @@
 //! | [`usage`] | the resources that a command uses |
 //! | [`version`] | the cluster version that each feature needs |
 //! | [`slow_reads`] | the limit on concurrent slow reads |
-//! | [`durable_file`] | crash-safe file operations |
 //! | [`command_trace`] | reports which command of a batch is executing |
+//! | [`durable_file`], [`disk`] | crash-safe file operations, and free space |
 //! | [`failpoint`] | points at which tests can pause a process |
 
 pub mod batch;
@@ -24,6 +24,7 @@ pub mod byte_map;
 pub mod bytes_hash;
 pub mod clock;
 pub mod command_trace;
+pub mod disk;
 pub mod durable_file;
 pub mod effect_hash;
 pub mod effects;

@@ -500,6 +500,10 @@ impl Adapter for EmbeddedAdapter {
         matches!(self.store.load().check_space(), Err(StorageError::DiskFull(_)))
     }
 
+    fn compaction_bytes(&self) -> u64 {
+        self.store.load().compaction_bytes()
+    }
+
     fn unflushed_bytes(&self) -> u64 {
         self.store.load().unflushed_bytes()
     }

@@ -529,6 +529,10 @@ impl Adapter for KiwiAdapter {
         self.index.is_out_of_space()
     }
 
+    fn compaction_bytes(&self) -> u64 {
+        self.index.compaction_bytes()
+    }
+
     fn unflushed_bytes(&self) -> u64 {
         self.index.unflushed_bytes()
     }
