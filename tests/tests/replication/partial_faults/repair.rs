@@ -3,6 +3,7 @@
 mod bad_blocks;
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use redis::Commands;
@@ -12,7 +13,7 @@ use tests::disk_fault::Disk;
 use tests::engine::{self, Engine};
 use tests::http;
 
-use super::corruption::flip_largest;
+use super::corruption::{flip_largest, largest};
 use super::{
     data_dir, elect, metric, run, wait_for_alarm, wait_for_no_alarm, wait_for_repairs, wait_until_replaced,
 };
@@ -182,6 +183,11 @@ fn a_last_copy_reports_its_corruption_and_serves_what_it_can_until_a_peer_return
     ask::<()>(&mut connection, "RAFT.CONSISTENCY eventual").unwrap();
     [1, 2].into_iter().for_each(|index| filled.cluster.kill(index));
     filled.corrupt(0);
+    // Otherwise the node would rebuild its storage from this checkpoint.
+    let snapshots = data_dir(&filled.cluster, 0).join("snapshots");
+    if fs::metadata(largest(&snapshots, "sst").0).unwrap().nlink() == 1 {
+        flip_largest(&snapshots, "sst");
+    }
     let failed = (0..KEYS).filter(|key| connection.get::<_, Vec<u8>>(key).is_err()).count();
     assert!((1..KEYS / 10).contains(&failed), "{failed}");
     assert!(!filled.cluster.status(0).unwrap().storage.ok);

@@ -4,6 +4,7 @@ use std::fs::File;
 
 use redis::Commands;
 use tests::ask::wait_for;
+use tests::disk_fault::Disk;
 use tests::engine::{self, Engine};
 
 use super::{Filled, KEYS};
@@ -120,7 +121,7 @@ fn a_passing_fault_of_all_disks_needs_no_sound_peer() {
         for index in 0..3 {
             wait_for("the alarm", || filled.cluster.log(index).contains(r#"alarm="corrupt""#));
         }
-        filled.disks.iter().for_each(|disk| disk.heal());
+        filled.disks.iter().for_each(Disk::heal);
         (0..3).for_each(|index| filled.assert_repaired(index));
         filled.assert_sound();
     });
