@@ -91,7 +91,7 @@ pub(crate) struct DiskSpace {
     has_declined: AtomicBool,
     /// The [`Room`] for the writes of clients, which also depends on the other members.
     for_clients: AtomicU8,
-    /// The free bytes beside the reserve and unflushed data.
+    /// The free bytes beside the reserve, unflushed data and the storage's working space.
     pub(crate) headroom: Measurement,
     /// The same for the members that a write needs.
     pub(crate) quorum_headroom: Measurement,
@@ -207,13 +207,13 @@ impl DiskSpace {
         let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
         // The log can be purged only after a flush, so there must always be room for one.
         let unflushed = storage.unflushed_bytes();
-        self.headroom.set((free + held).saturating_sub(reserve + unflushed));
         // After a failed flush, a storage resumes only once a write buffer fits, which a small reserve does not cover.
         let uncovered =
             (config.load().storage.write_buffer_bytes as u64).saturating_sub(reserve).min(4 * reserve);
         let compaction = storage.compaction_bytes();
         self.is_short.store(adapter::disk::is_short(free, compaction), Relaxed);
         let workspace = uncovered.max(compaction + self.next_dump.bytes(free, || storage.live_bytes()));
+        self.headroom.set((free + held).saturating_sub(reserve + unflushed + workspace));
         let room = Room::load(&self.measured).next(free + held, unflushed + workspace, reserve);
         // A failed flush removes its file, so the disk may look as if it had room.
         let room = if storage.is_out_of_space() { room.max(Room::ForDeletions) } else { room };

@@ -32,7 +32,7 @@ impl Shared {
             known.headroom.store(headroom, Relaxed);
         }
         let config = self.config.load();
-        // The other half is for compactions, and for the source of a copy on Kiwi.
+        // The other half covers the age of the measurement, and the source of a copy on Kiwi.
         let ceiling = known.total.load(Relaxed).saturating_add(headroom / 2);
         Usage::new(config.extensions().command_memory, config.extensions().command_work, ceiling)
     }

@@ -28,13 +28,13 @@ fn copies_beyond_the_free_space_are_refused_and_the_cluster_serves() {
             (0..pushes).for_each(|_| drop(client.call(&push)));
         }
         cluster.settle();
-        // The client's node keeps its space, so it must learn of the others'.
+        // The client's node keeps its space, so it must learn of the others'. A compaction needs 128 MiB of theirs.
         for index in (0..3).filter(|index| *index != leader) {
             wait_for("a snapshot", || connect(&cluster, index).ask("SAVE") == "+OK");
             let disk = nix::sys::statvfs::statvfs(&dirs[index]).unwrap();
             let filler = std::fs::File::create(dirs[index].join("filler")).unwrap();
             let free = disk.blocks_available() * disk.fragment_size();
-            nix::fcntl::posix_fallocate(&filler, 0, (free - 140 * MIB as u64).cast_signed()).unwrap();
+            nix::fcntl::posix_fallocate(&filler, 0, (free - 260 * MIB as u64).cast_signed()).unwrap();
         }
         // Health probes carry the free space once a second.
         thread::sleep(std::time::Duration::from_secs(3));

@@ -416,7 +416,8 @@ fn the_reads_of_an_abandoned_attempt_do_not_count_from_version_6() {
         call(&mut keyspace, &["SET", "k", &"x".repeat(1000)]).unwrap();
         let terms = ScriptContext { version, ..ScriptContext::default() }.encode();
         let args: [&[u8]; 5] = [b"raft.script", &terms, b"EVAL", source.as_bytes(), b"0"];
-        let reply = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadBudget(1900));
+        let reply =
+            run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadBudget { replies: 1900, metered: None });
         assert_eq!(matches!(reply, Ok(Reply::Integer(4_000_000))), fits, "{version}: {reply:?}");
     }
 }
