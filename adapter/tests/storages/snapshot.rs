@@ -126,7 +126,7 @@ fn malformed_records_inside_valid_blocks_are_rejected() {
         ("an unknown type", &[&[63, 0], &[0; 8], &[0; 4]]),
         ("a deadline without its flag", &[&[1, 0], &[1; 8], &[0; 4]]),
         ("an empty collection", &[&[3, 0], &[0; 8], &[0; 4], &[0]]),
-        ("an over-long key", &[&[1, 0], &[0; 8], &[0xff; 4]]),
+        ("an over-long chunk", &[&[1, 0], &[0; 8], &[0; 4], &[0xff; 4]]),
         ("an unknown item", &[&[3, 0], &[0; 8], &[0; 4], &[7]]),
         (
             "a score that is not a number",

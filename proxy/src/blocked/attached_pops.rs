@@ -169,6 +169,7 @@ mod tests {
     async fn pops_are_attached_only_to_small_writes() {
         let mut empty = CommandBuffer::default();
         empty.push(&[b"RPUSH", b"k", b""]);
+        let empty = empty.in_scope(adapter::batch::Scope::new(adapter::usage::Usage::default()));
         for n in MAX_SCANNED_BYTES - 1..=MAX_SCANNED_BYTES + 1 {
             let (mut node, clients) = blocked_clients(1).await;
             assert_eq!(node.run(&format!("RPUSH k {}", "e".repeat(n - empty.bytes().len()))).await, ":1\r\n");

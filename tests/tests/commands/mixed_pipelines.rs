@@ -134,7 +134,7 @@ fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
 }
 
 #[test]
-fn logged_reads_run_only_on_nodes_that_compute_the_reply() {
+fn inlined_reads_run_only_on_nodes_that_compute_the_reply() {
     engine::on_each_kiwi(|engine| {
         let settings = [("storage.keep_values", "0"), ("storage.cache_size", "1MiB")];
         let mut cluster = Cluster::prepare(&[engine; 3], &settings);
@@ -155,9 +155,9 @@ fn logged_reads_run_only_on_nodes_that_compute_the_reply() {
         }
         for index in 0..3 {
             let before = [0, 1, 2].map(asked_for);
-            let transaction = ["MULTI", "SET other 1", "GET k", "EXEC"].map(str::to_owned);
-            let replies = pipeline(&mut Client::connect(cluster.nodes[index].port), &transaction);
-            assert_eq!(format!("{:?}", replies[3]), "[+OK, \"v\"]");
+            let calls = ["SET other 1", "GET k", "SET other 2"].map(str::to_owned);
+            let replies = pipeline(&mut Client::connect(cluster.nodes[index].port), &calls);
+            assert_eq!(format!("{:?}", replies[1]), "\"v\"");
             cluster.settle();
             let has_asked = [0, 1, 2].map(|index| asked_for(index) > before[index]);
             // The client's node also computes the replies if it applies the entry before the leader has answered.

@@ -104,7 +104,7 @@ fn finalizing_fails_until_the_leader_is_upgraded() {
         if index == leader {
             assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 7");
         } else {
-            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 6: upgrade it first");
+            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 7: upgrade it first");
         }
     }
 }

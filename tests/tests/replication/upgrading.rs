@@ -183,7 +183,7 @@ fn a_new_cluster_starts_at_the_newest_version_and_rejects_older_binaries() {
     let seed = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
     let refused = ask::<Value>(&mut cluster.connect(old), &seed).map_err(|error| text_of(&error));
     let refused = refused.unwrap_err();
-    assert!(refused.contains("this cluster's version is 6"), "{refused}");
+    assert!(refused.contains("this cluster's version is 7"), "{refused}");
     assert_eq!(cluster.members(0).unwrap().len(), 3);
 }
 

@@ -122,6 +122,7 @@ fn deferred_commands_and_transactions_run_once_and_in_order() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn a_follower_applies_each_entry_once_when_its_storage_splits_a_run() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_shipped(&[engine; 3], &[]);
