@@ -71,6 +71,10 @@ impl Storage {
     fn check(&self) {
         let (Machine { slot, trace, ledger, .. }, position) = (&*self.machine, self.applied().position);
         trace.record(("applied", slot, &position.mark));
+        // A rebuild without a snapshot starts from an empty storage, which has not applied entry 0.
+        if position.mark.is_empty() {
+            return;
+        }
         let (index, copies) = (position.index, ledger.copies(position.index));
         if copies <= VOTERS / 2 {
             trace.fail(Failure::Broken(format!(

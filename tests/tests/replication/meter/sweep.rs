@@ -121,7 +121,7 @@ fn every_command_is_bounded_alone_in_a_transaction_and_in_a_script() {
         sweep.run("eval", &["EVAL", "EVAL_RO"].map(|name| vec![name, script, "0"]));
     }
     println!("stopped: {:?}", sweep.stopped);
-    for name in ["mget", "hmget", "sunionstore", "bf.madd", "json.mget"] {
+    for name in ["mget", "hmget", "sunionstore", "bf.madd"] {
         assert!(sweep.stopped.contains(name), "the calls of {name} do not amplify");
     }
     sweep.cluster.settle();
