@@ -211,3 +211,31 @@ async fn the_applied_time_and_position_are_monotonic_and_survive_a_snapshot() {
     assert_eq!(target.applied(), installed);
     assert_eq!(target.digest().await.unwrap().1, source.digest().await.unwrap().1);
 }
+
+#[test]
+fn a_rollback_restores_parts_keys_and_databases() {
+    let run = |keyspace: &mut MemoryKeyspace, lines: &[&str]| {
+        for line in lines {
+            let args: Vec<_> = line.split_whitespace().map(str::as_bytes).collect();
+            adapter_commands::command::write(keyspace, &args, 1).unwrap();
+        }
+    };
+    let digest = |keyspace: &MemoryKeyspace| adapter_api::snapshot::digest_keyspace(&keyspace.at(0)).unwrap();
+    let mut keyspace = MemoryKeyspace::new(1);
+    run(
+        &mut keyspace,
+        &["HSET h a 1 b 2", "SADD s a b", "ZADD z 1 a 2 b", "RPUSH l a b", "XADD x 1 f v", "XADD x 2 f v"],
+    );
+    let changes = "HSET h a 3 c 4; HEXPIRE h 9 FIELDS 1 b; HDEL h a; SADD s a c; SREM s b; ZADD z 3 a 4 c; ZREM z b;
+        LPUSH l c; RPUSH l d; LPOP l 2; RPOP l 2; XADD x 3 f v; XDEL x 1; RENAME h s; SWAPDB 0 1; SADD z a; FLUSHALL";
+    let (before, changes): (_, Vec<_>) = (digest(&keyspace), changes.split(';').collect());
+    keyspace.set_revision(7);
+    for count in 1..=changes.len() {
+        keyspace.mark();
+        run(&mut keyspace, &changes[..count]);
+        keyspace.undo();
+        assert_eq!(digest(&keyspace), before, "{}", changes[count - 1]);
+        assert_eq!(keyspace.zset_rank(b"z", 9.0, b"").unwrap(), 2);
+        assert_eq!(keyspace.due_keys(u64::MAX, 1).unwrap(), []);
+    }
+}

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::content::{Content, Field, Hash, Ranked, Slot, StoredValue, Value};
 use super::keyspace::MemoryKeyspace;
-use super::savepoint::{Databases, Savepoint};
+use super::savepoint::{Databases, Part, Savepoint};
 
 impl MemoryKeyspace {
     fn content_mut(&mut self, key: &[u8]) -> &mut Content {
@@ -23,6 +23,22 @@ impl MemoryKeyspace {
             savepoint.save_key(&self.databases, database, key);
         }
         Arc::make_mut(self.databases.entry(database).or_default())
+    }
+
+    /// Runs a primitive that changes one part of a collection, so that a savepoint need not copy the whole key.
+    fn change_part<T>(&mut self, key: &[u8], part: Part<'_>, change: impl FnOnce(&mut Self) -> T) -> T {
+        let database = self.selected();
+        if let Some(savepoint) = &mut self.marked
+            && let Some(stored) = self.databases.get(&database).and_then(|content| content.get(key))
+            && !stored.is_due(self.now_ms)
+        {
+            savepoint.save_part((database, key.to_vec()), stored, part);
+        }
+        let result = change(self);
+        if let Some(savepoint) = &mut self.marked {
+            savepoint.is_covered = false;
+        }
+        result
     }
 
     /// All databases, in order to swap or remove them.
@@ -268,20 +284,24 @@ impl KeyspaceMut for MemoryKeyspace {
     }
 
     fn hash_put(&mut self, key: &[u8], field: &[u8], value: &[u8]) -> Outcome<bool> {
-        self.put_field(key, field, value, |_| None)
+        self.change_part(key, Part::Named(field), |this| this.put_field(key, field, value, |_| None))
     }
 
     fn hash_write(&mut self, key: &[u8], field: &[u8], value: &[u8]) -> Outcome<bool> {
-        self.put_field(key, field, value, |old| old.deadline)
+        self.change_part(key, Part::Named(field), |this| {
+            this.put_field(key, field, value, |old| old.deadline)
+        })
     }
 
     fn hash_set_deadline(&mut self, key: &[u8], field: &[u8], deadline: Option<u64>) -> Outcome<()> {
-        let now_ms = self.now_ms;
-        let Some(Value::Hash(hash)) = self.existing(key) else { return Ok(()) };
-        if let Some(Field { value, .. }) = hash.get(field, now_ms).cloned() {
-            self.change_hash(key, true, |hash| hash.put(field, Field { value, deadline }));
-        }
-        Ok(())
+        self.change_part(key, Part::Named(field), |this| {
+            let now_ms = this.now_ms;
+            let Some(Value::Hash(hash)) = this.existing(key) else { return Ok(()) };
+            if let Some(Field { value, .. }) = hash.get(field, now_ms).cloned() {
+                this.change_hash(key, true, |hash| hash.put(field, Field { value, deadline }));
+            }
+            Ok(())
+        })
     }
 
     fn hash_reap(&mut self, key: &[u8], limit: u64) -> Outcome<u64> {
@@ -299,83 +319,97 @@ impl KeyspaceMut for MemoryKeyspace {
     }
 
     fn hash_remove(&mut self, key: &[u8], field: &[u8]) -> Outcome<bool> {
-        let now_ms = self.now_ms;
-        let Some(Value::Hash(hash)) = self.existing(key) else { return Ok(false) };
-        if hash.get(field, now_ms).is_none() {
-            return Ok(false);
-        }
-        let has_others = self.stored(key).is_some_and(|entry| entry.value.len() > 1);
-        self.content_mut(key).resequence(key, |sequence| sequence.remove(field));
-        self.change_hash(key, has_others, |hash| drop(hash.take(field)));
-        Ok(true)
+        self.change_part(key, Part::Named(field), |this| {
+            let now_ms = this.now_ms;
+            let Some(Value::Hash(hash)) = this.existing(key) else { return Ok(false) };
+            if hash.get(field, now_ms).is_none() {
+                return Ok(false);
+            }
+            let has_others = this.stored(key).is_some_and(|entry| entry.value.len() > 1);
+            this.content_mut(key).resequence(key, |sequence| sequence.remove(field));
+            this.change_hash(key, has_others, |hash| drop(hash.take(field)));
+            Ok(true)
+        })
     }
 
     fn set_put(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
-        let Some(Value::Set(members)) = self.created(key, Kind::Set) else { return Ok(false) };
-        let is_new = members.insert(Slot::of(member));
-        if is_new {
-            self.content_mut(key).resequence(key, |sequence| sequence.put(Kind::Set, member, b""));
-            self.touch(key);
-        }
-        Ok(is_new)
+        self.change_part(key, Part::Named(member), |this| {
+            let Some(Value::Set(members)) = this.created(key, Kind::Set) else { return Ok(false) };
+            let is_new = members.insert(Slot::of(member));
+            if is_new {
+                this.content_mut(key).resequence(key, |sequence| sequence.put(Kind::Set, member, b""));
+                this.touch(key);
+            }
+            Ok(is_new)
+        })
     }
 
     fn set_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
-        let Some(Value::Set(members)) = self.existing(key) else { return Ok(false) };
-        let removed = members.remove(&Slot::of(member));
-        if removed {
-            self.content_mut(key).resequence(key, |sequence| sequence.remove(member));
-            self.touch_or_drop(key);
-        }
-        Ok(removed)
+        self.change_part(key, Part::Named(member), |this| {
+            let Some(Value::Set(members)) = this.existing(key) else { return Ok(false) };
+            let removed = members.remove(&Slot::of(member));
+            if removed {
+                this.content_mut(key).resequence(key, |sequence| sequence.remove(member));
+                this.touch_or_drop(key);
+            }
+            Ok(removed)
+        })
     }
 
     fn zset_put(&mut self, key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>> {
-        debug_assert!(!score.is_nan(), "a score must be a number");
-        let Some(Value::SortedSet(set)) = self.created(key, Kind::SortedSet) else { return Ok(None) };
-        // Adding zero turns -0.0 into 0.0.
-        let (slot, score) = (Slot::of(member), score + 0.0);
-        let member = slot.bytes.clone();
-        let old = set.scores.insert(slot, score);
-        if let Some(old) = old {
-            set.ranking.remove(&Ranked { score: old, member: member.clone() });
-        }
-        set.ranking.insert(Ranked { score, member });
-        if old != Some(score) {
-            self.touch(key);
-        }
-        Ok(old)
+        self.change_part(key, Part::Named(member), |this| {
+            debug_assert!(!score.is_nan(), "a score must be a number");
+            let Some(Value::SortedSet(set)) = this.created(key, Kind::SortedSet) else { return Ok(None) };
+            // Adding zero turns -0.0 into 0.0.
+            let (slot, score) = (Slot::of(member), score + 0.0);
+            let member = slot.bytes.clone();
+            let old = set.scores.insert(slot, score);
+            if let Some(old) = old {
+                set.ranking.remove(&Ranked { score: old, member: member.clone() });
+            }
+            set.ranking.insert(Ranked { score, member });
+            if old != Some(score) {
+                this.touch(key);
+            }
+            Ok(old)
+        })
     }
 
     fn zset_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>> {
-        let Some(Value::SortedSet(set)) = self.existing(key) else { return Ok(None) };
-        let slot = Slot::of(member);
-        let old = set.scores.remove(&slot);
-        if let Some(score) = old {
-            set.ranking.remove(&Ranked { score, member: slot.bytes });
-            self.touch_or_drop(key);
-        }
-        Ok(old)
+        self.change_part(key, Part::Named(member), |this| {
+            let Some(Value::SortedSet(set)) = this.existing(key) else { return Ok(None) };
+            let slot = Slot::of(member);
+            let old = set.scores.remove(&slot);
+            if let Some(score) = old {
+                set.ranking.remove(&Ranked { score, member: slot.bytes });
+                this.touch_or_drop(key);
+            }
+            Ok(old)
+        })
     }
 
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
-        let Some(Value::List(elements)) = self.created(key, Kind::List) else { return Ok(()) };
-        match end {
-            End::Head => elements.push_front(Bytes::copy_from_slice(element)),
-            End::Tail => elements.push_back(Bytes::copy_from_slice(element)),
-        }
-        self.touch(key);
-        Ok(())
+        self.change_part(key, Part::Pushed(end), |this| {
+            let Some(Value::List(elements)) = this.created(key, Kind::List) else { return Ok(()) };
+            match end {
+                End::Head => elements.push_front(Bytes::copy_from_slice(element)),
+                End::Tail => elements.push_back(Bytes::copy_from_slice(element)),
+            }
+            this.touch(key);
+            Ok(())
+        })
     }
 
     fn list_pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
-        let Some(Value::List(elements)) = self.existing(key) else { return Ok(None) };
-        let element = match end {
-            End::Head => elements.pop_front(),
-            End::Tail => elements.pop_back(),
-        };
-        self.touch_or_drop(key);
-        Ok(element)
+        self.change_part(key, Part::Popped(end), |this| {
+            let Some(Value::List(elements)) = this.existing(key) else { return Ok(None) };
+            let element = match end {
+                End::Head => elements.pop_front(),
+                End::Tail => elements.pop_back(),
+            };
+            this.touch_or_drop(key);
+            Ok(element)
+        })
     }
 
     fn list_set(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
@@ -423,25 +457,31 @@ impl KeyspaceMut for MemoryKeyspace {
     }
 
     fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
-        if let Some(Value::Stream(stream)) = self.created(key, kind) {
-            stream.len = len;
-            self.touch(key);
-        }
-        Ok(())
+        self.change_part(key, Part::Named(b""), |this| {
+            if let Some(Value::Stream(stream)) = this.created(key, kind) {
+                stream.len = len;
+                this.touch(key);
+            }
+            Ok(())
+        })
     }
 
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
-        if let Some(Value::Stream(stream)) = self.existing(key) {
-            stream.records.insert(Bytes::copy_from_slice(name), Bytes::copy_from_slice(record));
-        }
-        Ok(())
+        self.change_part(key, Part::Named(name), |this| {
+            if let Some(Value::Stream(stream)) = this.existing(key) {
+                stream.records.insert(Bytes::copy_from_slice(name), Bytes::copy_from_slice(record));
+            }
+            Ok(())
+        })
     }
 
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()> {
-        if let Some(Value::Stream(stream)) = self.existing(key) {
-            stream.records.remove(name);
-        }
-        Ok(())
+        self.change_part(key, Part::Named(name), |this| {
+            if let Some(Value::Stream(stream)) = this.existing(key) {
+                stream.records.remove(name);
+            }
+            Ok(())
+        })
     }
 
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], _count: u64) -> Outcome<()> {
