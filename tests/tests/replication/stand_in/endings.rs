@@ -1,9 +1,10 @@
 //! The data that remains after a crash, a power cut or an error reply.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use tests::cluster::WAIT_TIMEOUT;
 use tests::differential::resp::Frame;
 use tests::engine::Engine;
 use tests::kiwi::Kiwi;
@@ -65,17 +66,25 @@ fn a_power_cut_leaves_some_pairs_of_an_hset_and_some_keys_of_an_mset() {
 fn kill_9_can_tear_an_hset_that_was_not_answered() {
     on_each_with(&[], &[], |mut server| {
         let pairs: Vec<String> = (0..2000).map(|field| format!("field{field}")).collect();
-        let mut attempt = 0;
+        let (mut attempt, mut delay) = (0, Duration::from_millis(20));
         wait_for("some pairs of many", || {
             attempt += 1;
             let key = format!("h{attempt}");
             let mut args = vec![&b"HSET"[..], key.as_bytes()];
             pairs.iter().for_each(|field| args.extend([field.as_bytes(), b"v"]));
-            server.raw().send(&args);
-            std::thread::sleep(Duration::from_millis(10 + attempt % 25));
+            let journal_len = || fs::metadata(server.data_dir().join("journal")).unwrap().len();
+            let before = (server.engine() == Engine::StandIn).then(journal_len);
+            let (mut client, sent) = (server.raw(), Instant::now());
+            client.send(&args);
+            // The stand-in's journal shows when it starts to write. On Kiwi, the delay converges on that moment.
+            while before.map_or(sent.elapsed() < delay, |before| journal_len() == before) {
+                assert!(sent.elapsed() < WAIT_TIMEOUT, "nothing was written");
+                std::thread::sleep(Duration::from_micros(100));
+            }
             server.kill();
             server.launch();
             let left = server.raw().call(&[b"HLEN", key.as_bytes()]).integer().unwrap();
+            delay = if left == 0 { delay * 3 / 2 } else { delay * 3 / 4 };
             (1..2000).contains(&left).then_some(())
         });
     });
