@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::Reply;
 use crate::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use crate::cluster::ClusterAccess;
+use crate::engine_stats::EngineStats;
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::import_source::ImportSource;
@@ -182,6 +183,19 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
+    /// Whether reads that miss the storage's caches wait for a disk at present. Called often.
+    fn has_slow_disk(&self) -> bool {
+        false
+    }
+
+    /// Receives a committed batch before its turn, so that the storage can load its data together with that of earlier
+    /// ones. It is only a hint: the batch may never be applied. Called in log order, only while [`Self::has_slow_disk`],
+    /// and must not block.
+    fn announce(&self, _index: u64, _batch: &Batch) {}
+
+    /// Brings the data of reads that will follow into memory. Called only while [`Self::has_slow_disk`].
+    async fn preload(&self, _calls: &[ReadCall]) {}
+
     /// Called when the node has become a running member.
     fn join(&self, _cluster: Arc<dyn ClusterAccess>) {}
 
@@ -311,6 +325,16 @@ pub trait Adapter: Send + Sync + 'static {
 
     /// Reclaims the space of deleted data in the background. Called when the data exceeds its size limit.
     fn reclaim(&self) {}
+
+    /// Reclaims the space of all deleted data, and returns when that is done. The error is a message for the operator.
+    async fn compact(&self) -> Result<(), String> {
+        Err("this node's storage does not support it".to_owned())
+    }
+
+    /// The reads and compactions of the storage's files.
+    fn engine_stats(&self) -> EngineStats {
+        EngineStats::default()
+    }
 
     /// The storage's status fields, in display order.
     fn facts(&self) -> Vec<Fact> {

@@ -190,6 +190,8 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "    Add a node as a learner that becomes a voter when it has caught up. An id of 0 allocates one.",
     "    Refused if no node with the cluster's secret is at the address, unless FORCE is given.",
     "    Return the node's id and the cluster's.",
+    "COMPACT",
+    "    Compact this node's files, to free the disk space of deleted data.",
     "DEMOTE <id> [FORCE]",
     "    Demote a voter to a learner.",
     "DETACH [<seconds>]",

@@ -10,6 +10,7 @@
 //! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's storage server and what was exported, when that server is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
 //! | `RAFT.NODE VOID position [FORCE]` | a map of the voided position, the node and path of the saved command, and the absent members |
+//! | `RAFT.NODE COMPACT` | `OK` once this node's files are compacted |
 //! | `RAFT.NODE LIST` | a map for each member: its id, addresses, health and links to the other members |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` once the target is the leader |
 
@@ -73,6 +74,12 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
     let answers_ids = matches!(name, "add" | "replace");
     let change = match (name, &args[2..]) {
         ("help", _) => return Ok(help::reply(help::RAFT_NODE)),
+        ("compact", []) => {
+            let compacted = context.shared.handle.adapter().compact().await;
+            return compacted
+                .map(|()| Reply::OK)
+                .map_err(|reason| Stop::say(format!("ERR cannot compact: {reason}")));
+        }
         ("detach", rest) => return detach(context, rest).await,
         ("void", [position, rest @ ..]) => return void(context, position, force(rest)?).await,
         ("rebuild", [source]) => {

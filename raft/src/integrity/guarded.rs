@@ -14,8 +14,8 @@ use adapter::command::acl;
 use adapter::events::Listeners;
 use adapter::snapshot::Digest;
 use adapter::{
-    Adapter, Applied, ClusterAccess, CommandBuffer, DatabaseKey, Detached, Fact, Health, ImportSource,
-    Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
+    Adapter, Applied, Batch, ClusterAccess, CommandBuffer, DatabaseKey, Detached, EngineStats, Fact, Health,
+    ImportSource, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -322,6 +322,26 @@ impl Adapter for Guarded {
 
     fn live_bytes(&self) -> Option<u64> {
         self.storage.live_bytes()
+    }
+
+    fn has_slow_disk(&self) -> bool {
+        self.storage.has_slow_disk()
+    }
+
+    fn announce(&self, index: u64, batch: &Batch) {
+        self.storage.announce(index, batch);
+    }
+
+    async fn preload(&self, calls: &[ReadCall]) {
+        self.storage.preload(calls).await;
+    }
+
+    async fn compact(&self) -> Result<(), String> {
+        self.storage.compact().await
+    }
+
+    fn engine_stats(&self) -> EngineStats {
+        self.storage.engine_stats()
     }
 
     fn reclaim(&self) {

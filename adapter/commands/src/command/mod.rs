@@ -34,6 +34,7 @@ pub mod meter;
 pub mod missing_keys;
 mod mpop;
 mod murmur;
+pub mod named_data;
 pub mod number;
 pub mod once;
 mod pubsub;

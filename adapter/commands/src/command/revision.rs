@@ -184,13 +184,9 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
         return Ok(Reply::NullArray);
     }
     let (mut replies, mut is_pending) = (Vec::new(), false);
-    while let [database, count, tail @ ..] = rest {
-        let database = number_of_database(database).ok_or(MALFORMED)?;
-        let count = number(count).filter(|count| *count > 0).and_then(|count| usize::try_from(count).ok());
-        let split = count.and_then(|count| tail.split_at_checked(count)).ok_or(MALFORMED)?;
-        rest = split.1;
+    while let Some((database, inner)) = take_call(&mut rest) {
         let seed = SeededRng::call_seed(call.seed, replies.len() as u32);
-        replies.push(match run_in_entry(keyspace, Some(database), split.0, seed, room) {
+        replies.push(match run_in_entry(keyspace, Some(database), inner, seed, room) {
             Ok(reply) => reply,
             Err(Stop::Storage(error)) => return Err(Stop::Storage(error)),
             // Run the remaining commands too, to discover the values that they need. The whole attempt is rolled back.
@@ -205,6 +201,21 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
         return Err(MALFORMED);
     }
     if is_pending { Err(Stop::Pending) } else { Ok(Reply::Array(replies)) }
+}
+
+/// The calls in a `raft.exec` and their databases, up to the first malformed one.
+pub(super) fn calls_of_exec<'a, 'b>(args: &'a [&'b [u8]]) -> impl Iterator<Item = (u8, &'a [&'b [u8]])> {
+    let (_, mut rest) = conditions_of_exec(args).unwrap_or_default();
+    std::iter::from_fn(move || take_call(&mut rest))
+}
+
+/// Removes the first call from `rest`, unless it is malformed.
+fn take_call<'a, 'b>(rest: &mut &'a [&'b [u8]]) -> Option<(u8, &'a [&'b [u8]])> {
+    let [database, count, tail @ ..] = *rest else { return None };
+    let (database, count) = (number_of_database(database)?, number(count).filter(|count| *count > 0)?);
+    let (call, tail) = tail.split_at_checked(usize::try_from(count).ok()?)?;
+    *rest = tail;
+    Some((database, call))
 }
 
 fn conditions_of_exec<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Vec<Condition<'b>>, &'a [&'b [u8]])> {

@@ -275,6 +275,13 @@ static SNAPSHOT: &[Spec] = &[
 static RAFT_NODE: &[Spec] = &[
     cluster("add", -4, "O(1)", "Adds a node, which becomes a voter when it has caught up.")
         .syntax("node-id:integer address [FORCE]"),
+    cluster(
+        "compact",
+        2,
+        "O(N) where N is the size of the data",
+        "Frees this node's disk space of deleted data.",
+    )
+    .brought_by(7),
     cluster("demote", -3, "O(1)", "Demotes a voter to a learner.").syntax("node-id:integer [FORCE]"),
     cluster(
         "detach",

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use adapter_api::batch::{CommandBuffer, LongArgument, WholeUpload};
+use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 pub use adapter_api::blocking;
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
@@ -14,8 +14,10 @@ use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, following};
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into};
 use adapter_api::{
-    Adapter, Applied, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, failpoint,
+    Adapter, Applied, EngineStats, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
+    Speculating, failpoint,
 };
+use adapter_commands::command::named_data::Part;
 use adapter_commands::command::{self, scripting};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -23,6 +25,11 @@ use bytes::Bytes;
 use conf::Storage;
 
 use crate::embedded::checkpoint;
+use crate::embedded::cold;
+use crate::embedded::cold::hints::Hints;
+use crate::embedded::cold::lookahead::{Lookahead, Waiting};
+use crate::embedded::cold::readers::FOR_READS;
+use crate::embedded::cold::retry::Misses;
 use crate::embedded::data_dir::{DataDir, Generation};
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage, unless_disk_full};
@@ -34,7 +41,7 @@ use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
 use crate::embedded::offload::flush_batch::FlushBatch;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
-use crate::embedded::reads::{borrow_args, run_read, run_reads};
+use crate::embedded::reads::{borrow_args, borrow_calls, complete, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
 use crate::embedded::recount::Recounter;
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
@@ -53,11 +60,12 @@ const MAX_REPLAY_TIME: Duration = Duration::from_secs(2);
 pub struct EmbeddedAdapter {
     /// The four background threads are declared first, so that they are joined before the database is closed.
     sweeper: Sweeper,
-    reclaimer: Reclaimer,
+    reclaimer: Arc<Reclaimer>,
     recounter: Recounter,
     upkeep: Upkeep,
     store: Arc<ArcSwap<Store>>,
     writer: Arc<Mutex<Writer>>,
+    waiting: Waiting,
     listeners: Listeners,
 }
 
@@ -97,11 +105,12 @@ impl EmbeddedAdapter {
         let following = storage(following::stored(&View::short(&store, 0, ViewBudget::Unhurried)));
         store.set_following(following.map_err(OpenError::Storage)?);
         let writer = Mutex::new(Writer::new(data_dir, number));
-        let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
-        let (sweeper, reclaimer) = (Sweeper::default(), Reclaimer::default());
-        let upkeep =
-            Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer))).map_err(OpenError::io(dir))?;
+        let (store, writer) = (Arc::new(ArcSwap::new(store.share())), Arc::new(writer));
+        let (sweeper, reclaimer) = (Sweeper::default(), Arc::<Reclaimer>::default());
+        let upkeep = Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer)), Arc::clone(&reclaimer))
+            .map_err(OpenError::io(dir))?;
         upkeep.serve(&store.load());
+        reclaimer.note_live(store.load().state().live_bytes);
         let adapter = Self {
             sweeper,
             reclaimer,
@@ -109,6 +118,7 @@ impl EmbeddedAdapter {
             upkeep,
             store,
             writer,
+            waiting: Waiting::default(),
             listeners: Listeners::default(),
         };
         if !adapter.store.load().state().databases.dropped().is_empty() {
@@ -128,11 +138,14 @@ impl EmbeddedAdapter {
         let store = self.store.load_full();
         writer.prepare_run(&store)?;
         let began = Instant::now();
+        let lookahead = Lookahead::new(&store, run, &self.waiting);
         let mut txn = Txn::begin(&store, remote);
+        txn.source.on_miss = Some(&lookahead);
         txn.source.gathered = self.listeners.begin();
         let mut replies = Vec::with_capacity(run.batches.len());
         let mut position = &run.position;
-        for batch in &run.batches {
+        for (number, batch) in run.batches.iter().enumerate() {
+            lookahead.reach(number);
             txn.advance(batch.now_ms());
             txn.set_revision(batch.revision());
             if writer.staging.is_of(batch.upload()) {
@@ -154,7 +167,7 @@ impl EmbeddedAdapter {
                 break;
             }
         }
-        let next_version = txn.source.state.next_version;
+        let (next_version, live_bytes) = (txn.source.state.next_version, txn.source.state.live_bytes);
         if remote.is_some_and(RemoteValues::has_missing) {
             txn.abandon().inspect_err(|_| writer.abandon(&store, next_version))?;
             return Ok(None);
@@ -168,6 +181,7 @@ impl EmbeddedAdapter {
         self.listeners.deliver_effects(&mut gathered, position.index);
         self.listeners.deliver(&gathered);
         failpoint::reached("apply-committed");
+        self.reclaimer.note_live(live_bytes);
         if has_dropped {
             self.start_sweeping();
         }
@@ -211,13 +225,6 @@ impl EmbeddedAdapter {
         self.lock_writer().drop_staging(&self.store.load_full())
     }
 
-    fn read_lent(&self, database: u8, args: &[&[u8]], now_ms: u64, attempt: &mut Attempt) -> ReadOutcome {
-        run_read(&self.store.load(), database, args, now_ms, None, attempt).unwrap_or_else(|| {
-            let stop = Stop::Storage(StorageError::Corrupt("a value is not in the store".to_owned()));
-            Reply::from(stop).into()
-        })
-    }
-
     fn apply_run(&self, run: &Run) -> Result<Vec<Vec<Reply>>, StorageError> {
         let replies = self.apply_with(run, None)?;
         replies.ok_or_else(|| StorageError::Corrupt("a value is not in the store".to_owned()))
@@ -238,7 +245,7 @@ impl EmbeddedAdapter {
         remote: Option<&dyn RemoteValues>,
     ) -> Result<(Position, Digest), StorageError> {
         let store = self.store.load_full();
-        let view = View::fixed(&store, 0).with(remote);
+        let view = View::for_walk(&store).with(remote);
         let position = storage(view.source.state())?.applied.position;
         let mut digest = DigestBuilder::default();
         scan_content(&view, remote, &mut digest)?;
@@ -318,7 +325,7 @@ impl EmbeddedAdapter {
         failpoint::reached("install-switched");
         writer.switch_to(next.number);
         self.upkeep.serve(&next.store);
-        let old = self.store.swap(Arc::new(next.store));
+        let old = self.store.swap(next.store.share());
         old.remove_when_closed();
         self.listeners.replaced(applied.position.index);
         Ok(applied)
@@ -416,25 +423,53 @@ impl Adapter for EmbeddedAdapter {
 
     fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
         let store = self.store.load();
-        View::light(&store, 0).of(database).string_len(key).ok()
+        View::light(&store, 0).on_miss(cold::STOP).of(database).string_len(key).ok()
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        slow_reads::read(|attempt| self.read_lent(database, &borrow_args(&args), now_ms, attempt)).await
+        let read = |misses: &Misses, attempt: &mut Attempt| {
+            run_read(&self.store.load(), database, &borrow_args(&args), now_ms, None, misses, attempt)
+        };
+        complete(&self.store, &[(database, &args)], read).await.unwrap_or_else(|| {
+            let stop = Stop::Storage(StorageError::Corrupt("a value is not in the store".to_owned()));
+            Reply::from(stop).into()
+        })
     }
 
     fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
-        slow_reads::try_read(|attempt| self.read_lent(database, args, now_ms, attempt))
+        let (store, misses) = (self.store.load(), Misses::default());
+        slow_reads::try_read(|attempt| run_read(&store, database, args, now_ms, None, &misses, attempt))?
     }
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        let read = slow_reads::read(|attempt| run_reads(&self.store.load(), &calls, now_ms, None, attempt));
-        read.await.unwrap_or_default()
+        let read = |misses: &Misses, attempt: &mut Attempt| {
+            run_reads(&self.store.load(), &calls, now_ms, None, misses, attempt)
+        };
+        complete(&self.store, &borrow_calls(&calls), read).await.unwrap_or_default()
+    }
+
+    fn has_slow_disk(&self) -> bool {
+        self.store.load().disk.is_slow()
+    }
+
+    fn announce(&self, index: u64, batch: &Batch) {
+        self.waiting.push(index, batch);
+    }
+
+    async fn preload(&self, calls: &[ReadCall]) {
+        Misses::default().load(&self.store(), &borrow_calls(calls)).await;
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
         let store = self.store.load_full();
-        blocking(|| storage(View::short(&store, now_ms, ViewBudget::Unhurried).due_keys(now_ms, limit)))
+        let due = blocking(|| storage(View::pinned(&store, now_ms, |view| view.due_keys(now_ms, limit))))?;
+        if store.disk.is_slow() {
+            // Loaded now, their removal does not hold up other writes on this node.
+            let mut hints = Hints::default();
+            due.iter().try_for_each(|due| hints.add(&store, due.database, &due.key, Part::Removal));
+            hints.load(&store, &FOR_READS, Vec::new()).await;
+        }
+        Ok(due)
     }
 
     async fn flush_ahead(&self) -> Result<(), StorageError> {
@@ -481,6 +516,16 @@ impl Adapter for EmbeddedAdapter {
 
     fn reclaim(&self) {
         self.reclaimer.start(self.store.load_full());
+    }
+
+    async fn compact(&self) -> Result<(), String> {
+        self.reclaimer.compact(self.store()).await
+    }
+
+    fn engine_stats(&self) -> EngineStats {
+        let mut stats = self.store.load().engine_stats();
+        stats.full_compactions = self.reclaimer.completed();
+        stats
     }
 
     fn health(&self) -> Health {

@@ -7,6 +7,7 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
+use std::sync::Arc;
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Direction;
@@ -73,7 +74,7 @@ fn link(store: &Store, path: &Path) -> Result<(), StorageError> {
 /// Opens a checkpoint made by [`Adapter::checkpoint`](adapter_api::Adapter::checkpoint), without changing it. The directory
 /// must exist until the snapshot is dropped. Blocking.
 pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
-    let store = open(path)?;
+    let store = open(path)?.share();
     Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
 }
 
@@ -91,7 +92,7 @@ fn open(path: &Path) -> Result<Store, StorageError> {
 
 struct OpenCheckpoint {
     applied: Applied,
-    store: Store,
+    store: Arc<Store>,
 }
 
 impl Snapshot for OpenCheckpoint {
@@ -101,8 +102,7 @@ impl Snapshot for OpenCheckpoint {
 
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {
         let mut writer = SnapshotWriter::new(out, &origin.header(self.applied.clone()))?;
-        // The clock is 0, so that expired keys which the log has not removed yet are included.
-        scan_content(&View::fixed(&self.store, 0), None, &mut writer)?;
+        scan_content(&View::for_walk(&self.store), None, &mut writer)?;
         let (out, digest) = writer.finish()?;
         out.flush().map_err(StorageError::engine("write a snapshot"))?;
         Ok(digest)

@@ -4,12 +4,13 @@
 //! |---|---|
 //! | [`adapter`] | the adapter: applying, reading, snapshots |
 //! | [`reads`] | executing read commands |
+//! | [`cold`] | loading data from a slow disk concurrently |
 //! | [`data_dir`] | the data directory: generations, the lock, leftovers |
 //! | [`snapshot`] | a snapshot of the content, streamed while writes go on |
 //! | [`checkpoint`] | the files at one position, hard-linked into another directory |
 //! | [`speculation`] | executing long commands concurrently with other runs |
 //! | [`sweep`] | deleting the keys of flushed databases |
-//! | [`reclaim`] | reclaiming disk space while a limit rejects writes |
+//! | [`reclaim`] | reclaiming the disk space of deleted data |
 //! | [`background`] | the thread handle for background tasks |
 //! | [`upkeep`] | compacting ranges of tombstones, packing small collections, converting older sorted sets |
 //! | [`error`] | why opening fails, and errors of stored data |
@@ -30,6 +31,7 @@
 pub(crate) mod adapter;
 mod background;
 mod checkpoint;
+pub(crate) mod cold;
 mod data_dir;
 pub(crate) mod db;
 mod error;

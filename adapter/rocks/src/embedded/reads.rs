@@ -2,15 +2,17 @@
 
 use adapter_api::error::Stop;
 use adapter_api::keyspace::Keyspace;
-use adapter_api::slow_reads::Attempt;
+use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::{ReadCall, ReadOutcome, Reply};
 use adapter_commands::command::effort::computes_long;
 use adapter_commands::command::random::fresh_seed;
 use adapter_commands::command::{self, Flags, Group, ReadBudget};
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::embedded::adapter::blocking;
+use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::remote::RemoteValues;
@@ -23,13 +25,36 @@ pub(crate) fn borrow_args(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Runs a read command on the current content. None if it is missing remote values or a permit.
+/// Borrows the database and the arguments of each call.
+pub(crate) fn borrow_calls(calls: &[ReadCall]) -> Vec<(u8, &[Bytes])> {
+    calls.iter().map(|call| (call.database, &call.args[..])).collect()
+}
+
+/// Repeats a read of `calls` until it has the permit and the cached data that it needs.
+pub(super) async fn complete<T>(
+    store: &ArcSwap<Store>,
+    calls: &[(u8, &[Bytes])],
+    read: impl Fn(&Misses, &mut Attempt) -> Option<T>,
+) -> Option<T> {
+    let mut misses = Misses::default();
+    loop {
+        let (read, noted) = (&read, &mut misses);
+        let result = slow_reads::read(move |attempt| read(noted, attempt)).await;
+        if !misses.any() {
+            return result;
+        }
+        misses.load(&store.load_full(), calls).await;
+    }
+}
+
+/// Runs a read command on the current content. None if it is missing cached data, remote values or a permit.
 pub(crate) fn run_read(
     store: &Store,
     database: u8,
     args: &[&[u8]],
     now_ms: u64,
     remote: Option<&dyn RemoteValues>,
+    misses: &Misses,
     attempt: &mut Attempt,
 ) -> Option<ReadOutcome> {
     let has_missing = || remote.is_some_and(RemoteValues::has_missing);
@@ -39,10 +64,11 @@ pub(crate) fn run_read(
         Ok(spec) => spec,
         Err(stop) => return Some(Reply::from(stop).into()),
     };
-    if !attempt.may_wait() && !is_long(spec, args) {
+    if !attempt.may_wait() && misses.may_retry() && !is_long(spec, args) {
         let single = {
-            let view = View::light(store, now_ms).with(remote).of(database);
+            let view = View::light(store, now_ms).on_miss(Some(misses)).with(remote).of(database);
             match command::read_resolved(&view, spec, args, seed) {
+                _ if misses.any() => return None,
                 Err(Stop::Pending) if has_missing() => return None,
                 // It reads more than expected: run it again on a slower view.
                 Err(Stop::Pending) => view.is_single(),
@@ -51,14 +77,18 @@ pub(crate) fn run_read(
         };
         if single {
             let read = || {
-                let view = View::short(store, now_ms, ViewBudget::Brief).with(remote).of(database);
+                let view = View::short(store, now_ms, ViewBudget::Brief)
+                    .on_miss(Some(misses))
+                    .with(remote)
+                    .of(database);
                 match command::read_resolved(&view, spec, args, seed) {
+                    _ if misses.any() => None,
                     Err(Stop::Pending) => None,
                     result => Some(outcome(&view, result)),
                 }
             };
             let outcome = blocking(read);
-            if outcome.is_some() || has_missing() {
+            if outcome.is_some() || has_missing() || misses.any() {
                 return outcome;
             }
         }
@@ -86,12 +116,13 @@ pub(crate) fn run_read(
     })
 }
 
-/// Runs read commands on one view. None if they are missing remote values or a permit.
+/// Runs read commands on one view. None if they are missing cached data, remote values or a permit.
 pub(crate) fn run_reads(
     store: &Store,
     calls: &[ReadCall],
     now_ms: u64,
     remote: Option<&dyn RemoteValues>,
+    misses: &Misses,
     attempt: &mut Attempt,
 ) -> Option<Vec<ReadOutcome>> {
     let now_ms = now_ms.max(store.now_ms());
@@ -100,14 +131,20 @@ pub(crate) fn run_reads(
         let args = borrow_args(&call.args);
         !command::resolve(&args).is_ok_and(|spec| is_long(spec, &args))
     };
-    if remote.is_none() && calls.len() <= MAX_PINNED_READS && calls.iter().all(is_short) {
-        let view = View::light(store, now_ms);
+    if remote.is_none() && misses.may_retry() && calls.len() <= MAX_PINNED_READS && calls.iter().all(is_short)
+    {
+        let view = View::light(store, now_ms).on_miss(Some(misses));
         let outcomes = if view.is_single() {
             drop(view);
-            blocking(|| run_all(&View::short(store, now_ms, ViewBudget::Brief), calls, || false))
+            blocking(|| {
+                run_all(&View::short(store, now_ms, ViewBudget::Brief).on_miss(Some(misses)), calls, || false)
+            })
         } else {
             run_all(&view, calls, || false)
         };
+        if misses.any() {
+            return None;
+        }
         if outcomes.is_some() {
             return outcomes;
         }
@@ -149,8 +186,6 @@ fn outcome(view: &View<'_>, result: Result<Reply, Stop>) -> ReadOutcome {
 
 #[cfg(test)]
 mod tests {
-    use adapter_api::slow_reads;
-
     use super::*;
     use crate::embedded::tests::{around, new_store, put_list, wait};
 
@@ -160,8 +195,10 @@ mod tests {
         put_list(&store, 3, 0);
         for count in around(MAX_PINNED_READS) {
             let calls = vec![ReadCall { database: 0, args: vec!["LLEN".into(), "k".into()] }; count];
-            let outcomes =
-                wait(slow_reads::read(|attempt| run_reads(&store, &calls, 0, None, attempt))).unwrap();
+            let outcomes = wait(slow_reads::read(|attempt| {
+                run_reads(&store, &calls, 0, None, &Misses::default(), attempt)
+            }))
+            .unwrap();
             assert!(outcomes.into_iter().map(|outcome| outcome.reply).eq(vec![Reply::Integer(3); count]));
             assert_eq!(store.has_buffered(), count <= MAX_PINNED_READS);
         }

@@ -1,7 +1,8 @@
-//! Compacts the store to reclaim disk space while a limit rejects writes, or after many values have moved to Kiwi.
+//! Compacts the store to reclaim disk space: after large deletions, while a limit rejects writes, after many values have
+//! moved to Kiwi, and on request.
 //! RocksDB's own compactions wait for further writes.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -21,12 +22,23 @@ const RELEASE_POLL: Duration = Duration::from_millis(50);
 const MIN_RELEASED: u64 = 6 << 20;
 /// Fewer evicted bytes are not worth a compaction.
 const MIN_EVICTED: u64 = 64 << 20;
+/// Nor are fewer deleted bytes.
+const MIN_DELETED: u64 = 64 << 20;
+/// A compaction rewrites all data, so the data must also have shrunk by one part in this many.
+const DELETED_DIVISOR: u64 = 10;
+/// It must have stayed that small for this long, which a queue that fills again does not.
+const DELETED_FOR: Duration = Duration::from_secs(15);
+/// How often a request checks for the end of a compaction.
+const REQUEST_POLL: Duration = Duration::from_millis(50);
 
 /// Runs full compactions on a background thread, on demand.
 #[derive(Default)]
 pub(crate) struct Reclaimer {
     thread: Background,
     last: Arc<Mutex<LastCompaction>>,
+    /// The largest size of the live data since the last compaction began.
+    peak: AtomicU64,
+    completed: Arc<AtomicU64>,
 }
 
 /// The state of the latest compaction.
@@ -39,6 +51,8 @@ struct LastCompaction {
     rests_until: Option<Instant>,
     /// The bytes of the values that were replaced by pointers since its start.
     evicted: u64,
+    /// Since when enough data has been deleted for the next one.
+    shrunk_at: Option<Instant>,
 }
 
 impl Reclaimer {
@@ -52,6 +66,53 @@ impl Reclaimer {
         evicted >= MIN_EVICTED && evicted >= stored() / 2
     }
 
+    /// Records the size of the live data.
+    pub(crate) fn note_live(&self, bytes: u64) {
+        self.peak.fetch_max(bytes, Ordering::Relaxed);
+    }
+
+    /// Starts a compaction if much data has been deleted. Call it periodically.
+    pub(crate) fn start_after_deletions(&self, store: Arc<Store>) {
+        if self.has_shrunk(store.state().live_bytes, Instant::now()) {
+            // The keys of a flushed database are deleted without a log entry.
+            lock(&self.last).index = None;
+            self.start(store);
+        }
+    }
+
+    fn has_shrunk(&self, live: u64, now: Instant) -> bool {
+        let (peak, mut last) = (self.peak.load(Ordering::Relaxed), lock(&self.last));
+        let is_small = peak.saturating_sub(live) >= MIN_DELETED.max(peak / DELETED_DIVISOR);
+        last.shrunk_at = last.shrunk_at.or(Some(now)).filter(|_| is_small);
+        last.shrunk_at.is_some_and(|since| now - since >= DELETED_FOR)
+    }
+
+    /// Compacts without regard to the pause, after any compaction that is running.
+    pub(crate) async fn compact(&self, store: Arc<Store>) -> Result<(), String> {
+        self.idle().await;
+        let before = self.completed();
+        {
+            let mut last = lock(&self.last);
+            (last.index, last.rests_until) = (None, None);
+        }
+        self.start(store);
+        self.idle().await;
+        (self.completed() > before)
+            .then_some(())
+            .ok_or_else(|| "it has failed; see the node's log".to_owned())
+    }
+
+    async fn idle(&self) {
+        while lock(&self.last).is_running {
+            tokio::time::sleep(REQUEST_POLL).await;
+        }
+    }
+
+    /// The number of compactions that have succeeded.
+    pub(crate) fn completed(&self) -> u64 {
+        self.completed.load(Ordering::Relaxed)
+    }
+
     /// Starts a compaction, unless one is running, the pause has not elapsed, or nothing has changed since the last
     /// one.
     pub(crate) fn start(&self, store: Arc<Store>) {
@@ -62,9 +123,10 @@ impl Reclaimer {
             if last.is_running || rests || last.index == Some(index) && last.evicted == 0 {
                 return;
             }
-            *last = LastCompaction { is_running: true, index: Some(index), rests_until: None, evicted: 0 };
+            *last = LastCompaction { is_running: true, index: Some(index), ..LastCompaction::default() };
         }
-        let last = Arc::clone(&self.last);
+        self.peak.store(store.state().live_bytes, Ordering::Relaxed);
+        let (last, completed) = (Arc::clone(&self.last), Arc::clone(&self.completed));
         let work = move |is_stopping: &AtomicBool| {
             let (began, mut waited, mut free) = (Instant::now(), Duration::ZERO, free_bytes(&store));
             let compacted = store.compact_all(|| {
@@ -80,6 +142,7 @@ impl Reclaimer {
                 pause = Duration::ZERO;
             }
             let mut last = lock(&last);
+            completed.fetch_add(compacted.is_ok().into(), Ordering::Relaxed);
             last.index = compacted.is_ok().then_some(index);
             (last.is_running, last.rests_until) = (false, Instant::now().checked_add(pause));
         };
@@ -116,6 +179,21 @@ fn lock(last: &Mutex<LastCompaction>) -> MutexGuard<'_, LastCompaction> {
 mod tests {
     use super::*;
     use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn deletions_ask_for_a_compaction_when_they_are_large_and_have_lasted() {
+        let (start, tick) = (Instant::now(), Duration::from_millis(1));
+        for (peak, threshold) in [(2 * MIN_DELETED, MIN_DELETED), (DELETED_DIVISOR << 30, 1 << 30)] {
+            for deleted in around(threshold) {
+                let reclaimer = Reclaimer::default();
+                reclaimer.note_live(peak);
+                let is_due = |after| reclaimer.has_shrunk(peak - deleted, start + after);
+                let answers = [Duration::ZERO, DELETED_FOR - tick, DELETED_FOR].map(is_due);
+                assert_eq!(answers, [false, false, deleted >= threshold]);
+                assert!(!reclaimer.has_shrunk(peak, start + DELETED_FOR) && !is_due(DELETED_FOR));
+            }
+        }
+    }
 
     #[test]
     fn evicted_bytes_ask_for_one_compaction_from_either_threshold() {

@@ -178,9 +178,8 @@ fn serve(
     started: &Receiver<Request>,
     messages: SyncSender<Message>,
 ) {
-    // The clock is 0, so that expired keys which the log has not removed yet are included.
     let remote = remote.map(|make| make());
-    let view = View::fixed(store, 0).with(remote.as_deref());
+    let view = View::for_walk(store).with(remote.as_deref());
     let applied = view.source.state().map(|state| state.applied).map_err(storage_error);
     // If the receiver was dropped, no request will follow.
     if ready.send(applied.clone()).is_err() {

@@ -25,7 +25,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::db::write_set::WriteSet;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::txn::speculative::{Speculated, Speculation};
-use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::keyspace::view::View;
 use crate::embedded::staging::Staging;
 
 /// Versions that are reserved for the content of one command.
@@ -57,11 +57,11 @@ fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u
     while let Ok(true) = commands.next_into(&mut args) {
         let Some(call) = long::candidate(&args).filter(|_| store.is_extended()) else { continue };
         let database = commands.database().unwrap_or(0);
-        let view = View::short(store, store.now_ms(), ViewBudget::Unhurried).of(database);
-        if matches!(long::is_long(&view, call), Ok(true))
-            && let Ok(total) = disk::total(&view)
-        {
-            drop(view);
+        let total = View::pinned(store, store.now_ms(), |view| {
+            let view = view.of(database);
+            long::is_long(&view, call).ok()?.then(|| disk::total(&view).ok())?
+        });
+        if let Some(total) = total {
             visit(database, disk::limits_at(total, commands.limits()), call);
         }
     }

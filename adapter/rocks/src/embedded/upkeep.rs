@@ -16,6 +16,7 @@ use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage;
 use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::reclaim::Reclaimer;
 
 /// Members that are converted at once, while runs wait.
 const SLICE: usize = 1024;
@@ -24,6 +25,8 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// The interval in which a burst of deletes must have stopped.
 const QUIET: Duration = Duration::from_millis(50);
+/// How often an idle thread checks for deleted data.
+const IDLE: Duration = Duration::from_secs(5);
 /// In the long run, compactions of bursts pause for this many times their duration. RocksDB rewrites whole files, so
 /// steady deletes with short gaps would otherwise keep a core busy.
 const PAUSE_FACTOR: u32 = 9;
@@ -48,7 +51,7 @@ pub(super) struct Upkeep {
 }
 
 impl Upkeep {
-    pub(super) fn start(host: impl Host) -> std::io::Result<Self> {
+    pub(super) fn start(host: impl Host, reclaimer: Arc<Reclaimer>) -> std::io::Result<Self> {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_stopping);
         let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
@@ -57,6 +60,7 @@ impl Upkeep {
             while !stop.load(Ordering::Acquire) {
                 let began = Instant::now();
                 if began >= next_look {
+                    reclaimer.start_after_deletions(host.store());
                     compact_bursts(&host.store());
                     let ended = Instant::now();
                     next_look = ended + QUIET.max(throttle.pause_after(began, ended));
@@ -66,7 +70,7 @@ impl Upkeep {
                 } else if host.store().chores().has_burst() {
                     thread::park_timeout(QUIET);
                 } else {
-                    thread::park();
+                    thread::park_timeout(IDLE);
                 }
             }
         })?;

@@ -84,7 +84,10 @@ impl Writer {
     /// Waits until the sealed records are written.
     pub(super) fn finish_background_write(&mut self) -> Result<(), StorageError> {
         let Some(thread) = self.background_write.take() else { return Ok(()) };
-        thread.join().unwrap_or_else(|_| {
+        // The wait is long while RocksDB stalls writes.
+        let joined =
+            if thread.is_finished() { thread.join() } else { adapter_api::blocking(|| thread.join()) };
+        joined.unwrap_or_else(|_| {
             Err(StorageError::Engine { what: "write records", reason: "its thread exited early".to_owned() })
         })
     }

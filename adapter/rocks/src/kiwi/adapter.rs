@@ -19,8 +19,8 @@ use adapter_api::keyspace::DatabaseKey;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
-    Adapter, Applied, ClusterAccess, Detached, Fact, Health, ImportSource, Position, ReadCall, ReadOutcome,
-    Reply, Run, Snapshot, Speculating,
+    Adapter, Applied, ClusterAccess, Detached, EngineStats, Fact, Health, ImportSource, Position, ReadCall,
+    ReadOutcome, Reply, Run, Snapshot, Speculating,
 };
 use adapter_commands::command::adoption::LOADING;
 use adapter_commands::command::scripting;
@@ -46,10 +46,11 @@ use super::value_cache::ValueCache;
 use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
 use super::{prefetch, read_ahead, warm_up};
 use crate::embedded::adapter::{applying, blocking};
+use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
-use crate::embedded::offload::remote::RemoteValue;
+use crate::embedded::offload::remote::{RemoteValue, RemoteValues};
 use crate::embedded::offload::worker_state::WorkerState;
-use crate::embedded::reads::{borrow_args, run_read, run_reads};
+use crate::embedded::reads::{borrow_args, borrow_calls, run_read, run_reads};
 use crate::embedded::{EmbeddedAdapter, OpenError};
 
 /// Delay before a run retries values that could not be fetched.
@@ -279,18 +280,20 @@ impl KiwiAdapter {
     /// Runs a read on the index, fetching missing values from Kiwi and retrying until it completes.
     async fn read_with<T: Send>(
         &self,
-        read: impl Fn(&Store, &ReadContext, &mut Attempt) -> Option<T> + Send + Sync,
+        calls: &[(u8, &[Bytes])],
+        read: impl Fn(&Store, &ReadContext, &Misses, &mut Attempt) -> Option<T> + Send + Sync,
     ) -> Result<T, Stop> {
         let (mut context, mut misses) = (ReadContext::of(&self.fetcher), MissCounter::default());
+        let mut index_misses = Misses::default();
         loop {
-            let (read, may_wait, known) = (&read, context.may_wait(), &mut context);
+            let (read, may_wait, known, cold) = (&read, context.may_wait(), &mut context, &mut index_misses);
             let attempt = move |attempt: &mut Attempt| {
                 // The store is loaded before the flag is read: a store from before the rebuild began is still valid.
                 let store = self.index.store();
                 if self.rebuilding.load(Ordering::SeqCst) {
                     return Err(LOADING);
                 }
-                Ok(read(&store, known, attempt))
+                Ok(read(&store, known, cold, attempt))
             };
             let outcome = if may_wait {
                 let _permit = self.fetcher.permit_to_wait().await;
@@ -300,6 +303,12 @@ impl KiwiAdapter {
             };
             if let Some(outcome) = outcome? {
                 return Ok(outcome);
+            }
+            if index_misses.any() {
+                index_misses.load(&self.index.store(), calls).await;
+                if !context.has_missing() {
+                    continue;
+                }
             }
             let lost = match self.fetch(&self.fetcher, &mut context, &mut misses, Vec::new()).await {
                 Ok(None) => continue,
@@ -414,9 +423,9 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        let args = borrow_args(&args);
-        let read = self.read_with(|store, context, attempt| {
-            run_read(store, database, &args, now_ms, Some(context), attempt)
+        let (calls, args) = ([(database, &args[..])], borrow_args(&args));
+        let read = self.read_with(&calls, |store, context, misses, attempt| {
+            run_read(store, database, &args, now_ms, Some(context), misses, attempt)
         });
         let read = read.await;
         read.unwrap_or_else(|stop| Reply::from(stop).into())
@@ -424,7 +433,9 @@ impl Adapter for KiwiAdapter {
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
         let read = self
-            .read_with(|store, context, attempt| run_reads(store, &calls, now_ms, Some(context), attempt))
+            .read_with(&borrow_calls(&calls), |store, context, misses, attempt| {
+                run_reads(store, &calls, now_ms, Some(context), misses, attempt)
+            })
             .await;
         read.unwrap_or_else(|stop| {
             let reply = Reply::from(stop);
@@ -543,6 +554,26 @@ impl Adapter for KiwiAdapter {
 
     fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
         self.index.scrub(pace)
+    }
+
+    fn has_slow_disk(&self) -> bool {
+        self.index.has_slow_disk()
+    }
+
+    fn announce(&self, index: u64, batch: &Batch) {
+        self.index.announce(index, batch);
+    }
+
+    async fn preload(&self, calls: &[ReadCall]) {
+        self.index.preload(calls).await;
+    }
+
+    async fn compact(&self) -> Result<(), String> {
+        self.index.compact().await
+    }
+
+    fn engine_stats(&self) -> EngineStats {
+        self.index.engine_stats()
     }
 
     fn reclaim(&self) {

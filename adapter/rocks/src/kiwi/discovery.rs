@@ -16,6 +16,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::fetcher::Fetcher;
 use super::read_ahead;
 use super::read_context::ReadContext;
+use crate::embedded::cold::hints::Hints;
+use crate::embedded::cold::readers::FOR_READS;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::remote::RemoteValues;
 
@@ -61,6 +63,11 @@ impl Discovery {
             return None;
         }
         let batch = Batch::new(now_ms, 0, [commands]).at_version(version::CURRENT);
+        if let Some(store) = Some(self.fetcher.store()).filter(|store| store.disk.is_slow()) {
+            let mut hints = Hints::default();
+            hints.add_batch(&store, &batch);
+            hints.load(&store, &FOR_READS, Vec::new()).await;
+        }
         let (mut context, began) = (ReadContext::of(&self.fetcher), Instant::now());
         context.expect_many();
         // A write does not queue behind slow reads for a hint.

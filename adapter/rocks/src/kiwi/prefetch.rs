@@ -12,7 +12,7 @@ use adapter_commands::command::meter::disk;
 use super::client::{SAFE_ARGS, SAFE_BYTES};
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::remote::ContentId;
 
 /// These need all values of their first key.
@@ -40,8 +40,8 @@ pub(super) fn large_sources(store: &Store, mut commands: Commands<'_>) -> Vec<Co
 
 /// Whether a copy of the key is likely to be refused. Fetching its values would then only fill the disk.
 fn exceeds_disk(store: &Store, name: &[u8], logged: Usage) -> bool {
-    let view = View::short(store, store.now_ms(), ViewBudget::Unhurried);
-    let (Ok(Some(record)), Ok(total)) = (view.record(name), disk::total(&view)) else { return false };
+    let read = View::pinned(store, store.now_ms(), |view| (view.record(name), disk::total(&view)));
+    let (Ok(Some(record)), Ok(total)) = read else { return false };
     record.weight(name) > disk::limits_at(total, logged).disk
 }
 

@@ -23,6 +23,13 @@ impl Call<'_> {
         Client::connect(self.address, &self.login, self.patience)
     }
 
+    /// A connection for a command that takes as long as reading all data.
+    pub(super) fn patient_client(&self) -> Result<Client, Failure> {
+        // A node that cannot be reached must fail within the usual time.
+        self.client()?;
+        Client::connect(self.address, &self.login, Duration::from_secs(7 * 86_400))
+    }
+
     /// Sends one command.
     pub(super) fn ask(&self, command: &[&str]) -> Result<BytesFrame, Failure> {
         self.client()?.call(command)

@@ -1,20 +1,13 @@
 //! `ctl detach`: makes a node's storage server usable on its own.
 
-use std::time::Duration;
-
 use serde_json::{Map, Value};
 
 use super::call::{Call, plain};
-use crate::cli::client::Client;
 use crate::cli::failure::Failure;
 
-/// `--timeout` bounds only the drain. Verifying takes as long as reading all data.
-const DETACH_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
-
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
-    // A node that cannot be reached must fail within the usual time.
-    call.client()?;
-    let mut client = Client::connect(call.address, &call.login, DETACH_TIMEOUT)?;
+    // `--timeout` bounds only the drain.
+    let mut client = call.patient_client()?;
     let reply = plain(&client.call(&["RAFT.NODE", "DETACH", &call.patience.as_secs().to_string()])?);
     let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
     let fields: Map<String, Value> =

@@ -4,6 +4,7 @@
 //! JSON. Exit codes: 0 success; 1 failed or rejected; 2 unhealthy (`status`, `health`, `digest --all`); 64 usage error.
 
 mod call;
+mod compact;
 mod detach;
 mod digest;
 mod health;
@@ -122,6 +123,9 @@ pub(super) fn command() -> Command {
                 .about("Make a node's storage usable on its own, and stop using it; stop all writers first"),
         )
         .subcommand(void::command())
+        .subcommand(
+            Command::new("compact").about("Free a node's disk space of deleted data, and wait for that"),
+        )
         .subcommand(Command::new("leave").about("Make a node leave its cluster"))
         .subcommand(
             Command::new("add")
@@ -190,6 +194,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         }
         "version" => version::run(&call),
         "void" => void::run(&call),
+        "compact" => compact::run(&call),
         "detach" => detach::run(&call),
         "leave" => call.change(&["RAFT.CLUSTER", "LEAVE"], "the node has left its cluster"),
         "add" => add(&call, &["RAFT.NODE", "ADD", &id, call.text("node")]),

@@ -35,7 +35,7 @@ const MAX_RESERVED_BYTES: usize = 16 * 1024;
 /// The maximum number of reads inlined between two writes. More would delay other clients longer than an extra entry.
 const MAX_INLINE_READS: usize = 64;
 
-/// The number of concurrent reads, for a storage whose reads wait for another process.
+/// The number of concurrent reads, for a storage whose reads wait for another process or a disk.
 const READS_AT_ONCE: usize = 64;
 
 /// Commands that run together: one log entry, then reads at one consistency level.
@@ -267,7 +267,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let mut outcome = match (begun, &removal) {
                 (_, Removal::Done) => self.read(*call, requests, 0).await,
                 (Some(outcome), _) => outcome,
-                (None, _) => self.read(*call, requests, now_ms).await,
+                (None, _) => self.read_ahead(*call, &calls[position + 1..], requests, now_ms).await,
             };
             let removes = consistency.removes_what_is_due();
             if removes && !outcome.expired.is_empty() && matches!(removal, Removal::None) {
@@ -321,11 +321,28 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     async fn read(&self, call: ReadCall, requests: &Requests, now_ms: u64) -> ReadOutcome {
+        self.read_ahead(call, &[], requests, now_ms).await
+    }
+
+    /// If the read has to wait for the disk, the data of the `later` ones is loaded meanwhile.
+    async fn read_ahead(
+        &self,
+        call: ReadCall,
+        later: &[ReadCall],
+        requests: &Requests,
+        now_ms: u64,
+    ) -> ReadOutcome {
         let (adapter, database) = (self.caller.shared.handle.adapter(), self.caller.session.database);
-        match adapter.read_now(database, &call.borrowed_args(requests), now_ms) {
-            Some(outcome) => outcome,
-            None => adapter.read(database, call.args(requests), now_ms).await,
+        if let Some(outcome) = adapter.read_now(database, &call.borrowed_args(requests), now_ms) {
+            return outcome;
         }
+        if !later.is_empty() && adapter.has_slow_disk() {
+            let calls = std::iter::once(&call).chain(later).take(READS_AT_ONCE);
+            let calls =
+                Vec::from_iter(calls.map(|call| adapter::ReadCall { database, args: call.args(requests) }));
+            adapter.preload(&calls).await;
+        }
+        adapter.read(database, call.args(requests), now_ms).await
     }
 }
 

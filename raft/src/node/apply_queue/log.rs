@@ -2,8 +2,10 @@
 
 use std::fmt::Debug;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use adapter::Adapter;
+use adapter::batch::BatchKind;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
@@ -21,11 +23,29 @@ pub(in crate::node) struct DeferringLog {
     /// The uncommitted membership entries that this process has appended. They get no placeholders, because openraft
     /// copies the membership from the queue into its reply to the change.
     memberships: Vec<Entry>,
+    storage: Option<Weak<dyn Adapter>>,
 }
 
 impl DeferringLog {
     pub(super) fn new(log: LogStore, queued: Arc<QueuedBytes>) -> Self {
-        Self { log, queued, committing: None, memberships: Vec::new() }
+        Self { log, queued, committing: None, memberships: Vec::new(), storage: None }
+    }
+
+    /// Lets a storage see the entries that wait for it.
+    pub(super) fn announcing_to(self, storage: &Arc<dyn Adapter>) -> Self {
+        Self { storage: Some(Arc::downgrade(storage)), ..self }
+    }
+
+    fn announce(&self, entries: &[Entry]) {
+        let storage = self.storage.as_ref().and_then(Weak::upgrade);
+        let Some(storage) = storage.filter(|storage| storage.has_slow_disk()) else { return };
+        for entry in entries {
+            let EntryPayload::Normal(batch) = &entry.payload else { continue };
+            let batch = batch.unwrapped().map_or_else(|| batch.clone(), |(_, inner)| inner);
+            if batch.form() == BatchKind::Commands {
+                storage.announce(entry.log_id.index, &batch);
+            }
+        }
     }
 
     async fn enqueue(&mut self, Range { mut start, end }: Range<u64>) -> Result<Vec<Entry>, StorageError> {
@@ -34,6 +54,7 @@ impl DeferringLog {
             let read = self.log.limited_get_log_entries(start, end).await?;
             start = read.last().ok_or_else(|| missing(start))?.log_id.index + 1;
             self.queued.add(batch_bytes(&read));
+            self.announce(&read);
             entries.extend(read);
         }
         entries.reserve_exact(end.saturating_sub(start) as usize);

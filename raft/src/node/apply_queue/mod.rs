@@ -18,7 +18,7 @@ mod tests;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
-use adapter::Batch;
+use adapter::{Adapter, Batch};
 use openraft::{AnyError, EntryPayload, StorageIOError};
 
 use self::log::DeferringLog;
@@ -33,10 +33,14 @@ const MAX_QUEUED_BYTES: usize = 48 << 20;
 static PLACEHOLDER: LazyLock<Batch> = LazyLock::new(|| Batch::new(0, 0, []));
 
 /// Wraps a log and its state machine for openraft.
-pub(super) fn bounded<M>(log: LogStore, machine: M) -> (DeferringLog, LoadingMachine<M>) {
+pub(super) fn bounded<M>(
+    log: LogStore,
+    machine: M,
+    storage: &Arc<dyn Adapter>,
+) -> (DeferringLog, LoadingMachine<M>) {
     let queued = Arc::<QueuedBytes>::default();
     let machine = LoadingMachine::new(machine, log.reader(), Arc::clone(&queued));
-    (DeferringLog::new(log, queued), machine)
+    (DeferringLog::new(log, queued).announcing_to(storage), machine)
 }
 
 /// The size of the batches in the queue.

@@ -105,7 +105,7 @@ impl Member {
         .with_pipelining(log.reader(), config.raft.pipeline_threshold);
         let (matched, contact) = (network.matched(), network.contact());
         let failed_snapshots = network.failed_snapshots();
-        let (deferring_log, state_machine) = apply_queue::bounded(log.clone(), state_machine);
+        let (deferring_log, state_machine) = apply_queue::bounded(log.clone(), state_machine, &adapter);
         let raft = Raft::new(id, raft_config, network, deferring_log, state_machine)
             .await
             .inspect_err(|_| corruption::note_if_log_corrupt(config, &log))

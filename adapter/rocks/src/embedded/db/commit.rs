@@ -385,7 +385,7 @@ mod tests {
         buffer(100);
         let len = bytes + 100 - store.buffered_bytes();
         buffer(len);
-        assert_eq!(store.row(&store.layers(), family, &[0; 8], <[u8]>::len).unwrap(), Some(len));
+        assert_eq!(store.row(&store.layers(), family, &[0; 8], None, <[u8]>::len).unwrap(), Some(len));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use adapter_api::EngineStats;
 use adapter_api::error::StorageError;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, Range};
 
@@ -46,6 +47,16 @@ impl Store {
             Some(top.max(self.geometry.compaction.min(levels.iter().sum())))
         };
         Family::ALL.into_iter().filter_map(of).max().unwrap_or(0)
+    }
+
+    pub(crate) fn engine_stats(&self) -> EngineStats {
+        let is_set = |name| matches!(self.db.property_int_value(name), Ok(Some(1..)));
+        let mut stats = EngineStats::default();
+        stats.file_reads = super::disk::file_reads();
+        stats.is_write_stalled =
+            is_set("rocksdb.is-write-stopped") || is_set("rocksdb.actual-delayed-write-rate");
+        stats.compaction_debt = self.property("rocksdb.estimate-pending-compaction-bytes");
+        stats
     }
 
     /// The approximate size of a key range in the SST files, in bytes.

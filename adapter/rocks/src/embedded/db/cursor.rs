@@ -28,14 +28,20 @@ impl Cursor<'_> {
         self.check()
     }
 
-    /// Whether the iterator stopped because it skipped more tombstones than its options allow.
-    pub(super) fn hit_skip_limit(&self) -> bool {
+    /// Whether the iterator stopped because its options allow no more tombstones, or no read of a file.
+    pub(super) fn is_incomplete(&self) -> bool {
         !self.inner.valid() && self.inner.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete)
+    }
+
+    /// Whether it stopped before a read of a file. Only the message tells the two causes apart.
+    pub(super) fn has_missed(&self) -> bool {
+        self.is_incomplete()
+            && self.inner.status().is_err_and(|error| !error.as_ref().contains("keys skipped"))
     }
 
     /// Distinguishes an error from the end of the range. RocksDB's iterator is invalid in both cases.
     pub(super) fn check(&self) -> Result<(), StorageError> {
-        if self.inner.valid() || self.hit_skip_limit() {
+        if self.inner.valid() || self.is_incomplete() {
             return Ok(());
         }
         self.inner.status().map_err(self.faults.record("iterate"))

@@ -1,4 +1,4 @@
-//! The sizes of RocksDB's files, levels and compactions, scaled to the disk.
+//! The sizes of RocksDB's files, levels and compactions, scaled to the disk and the write buffer.
 //!
 //! A compaction frees its input only when its whole output is written. With RocksDB's default sizes, one compaction
 //! covers all data of a small disk, so deleted data could not be freed once that disk is half full.
@@ -9,8 +9,11 @@ use adapter_api::disk::free_and_total;
 use conf::Storage;
 
 const MIB: u64 = 1 << 20;
+/// The input of a compaction on a large disk.
+const MAX_COMPACTION: u64 = 1600 * MIB;
+const MAX_COMPACTION_THREADS: u8 = 8;
 
-/// Sizes in bytes. On a large disk, they are RocksDB's defaults and the configured write buffer.
+/// Sizes in bytes. On a large disk, they follow the configured write buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Geometry {
     /// All memtables together, and so about one file of level 0.
@@ -33,18 +36,41 @@ impl Geometry {
 
     fn for_disk(total: u64, config: &Storage) -> Self {
         let part = |parts: u64, max: u64| (total / parts).max(MIB).min(max);
+        let file = (config.write_buffer_bytes as u64).clamp(64 * MIB, 256 * MIB);
         Self {
             write_buffer: part(32, config.write_buffer_bytes as u64) as usize,
-            file: part(256, 64 * MIB),
-            base_level: part(32, 256 * MIB),
-            compaction: part(16, 1600 * MIB),
+            file: part(256, file),
+            base_level: part(32, 4 * file),
+            compaction: part(16, MAX_COMPACTION),
         }
+    }
+
+    /// Half of the cores. A small disk has room for only one compaction at a time.
+    pub(super) fn compaction_threads(&self, cores: usize) -> u8 {
+        let most = if self.compaction < MAX_COMPACTION { 1 } else { MAX_COMPACTION_THREADS };
+        (cores / 2).clamp(1, most.into()) as u8
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn files_follow_the_write_buffer_and_threads_the_cores() {
+        let geometry = |total: u64, buffer: usize| {
+            Geometry::for_disk(
+                total * MIB,
+                &Storage { write_buffer_bytes: buffer << 20, ..Storage::default() },
+            )
+        };
+        assert_eq!([63, 65, 256, 257].map(|buffer| geometry(1 << 20, buffer).file / MIB), [64, 65, 256, 256]);
+        assert_eq!(
+            [1, 3, 4, 16, 18].map(|cores| geometry(25_600, 64).compaction_threads(cores)),
+            [1, 1, 2, 8, 8]
+        );
+        assert_eq!(geometry(25_599, 64).compaction_threads(16), 1);
+    }
 
     #[test]
     fn sizes_follow_the_disk_between_their_limits() {

@@ -10,7 +10,8 @@
 //! | [`state`] | the state record: position, clock, counts |
 //! | [`commit_lock`] | the lock under which runs become visible |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
-//! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the size of the disk |
+//! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the machine |
+//! | [`disk`] | whether reads of files wait for the disk |
 //! | [`record_cache`] | the write buffer and cache for records |
 //! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`effects`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
@@ -28,6 +29,7 @@ pub(crate) mod commit_lock;
 mod compaction;
 pub(crate) mod cursor;
 pub(crate) mod databases;
+pub(crate) mod disk;
 pub(crate) mod effects;
 pub(crate) mod entries;
 mod faults;

@@ -4,7 +4,9 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow};
 use rocksdb::ReadOptions;
 
+use crate::embedded::cold::{Load, OnMiss};
 use crate::embedded::db::cursor::Cursor;
+use crate::embedded::db::disk;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
@@ -15,6 +17,8 @@ const MIN_ROWS: usize = 4;
 const MAX_GAP_BYTES: usize = 1024;
 /// The maximum number of tombstones and overwritten rows that an iterator skips in one step.
 const MAX_TOMBSTONES: u64 = 16;
+/// A miss loads up to this many of the rows.
+const MAX_LOADED_ROWS: usize = 1024;
 
 /// The callback of a multi-get, given each value, or `None` for a missing row.
 pub(crate) type ValueVisitor<'v> = dyn FnMut(Option<&[u8]>) -> Outcome<Flow> + 'v;
@@ -27,6 +31,7 @@ impl Store {
         family: Family,
         keys: &[KeyBuf],
         buffered: impl Fn(&[u8]) -> Option<Option<&'a [u8]>>,
+        on_miss: OnMiss<'_>,
         visit: &mut ValueVisitor<'_>,
     ) -> Outcome<()> {
         debug_assert!(keys.is_sorted());
@@ -34,10 +39,14 @@ impl Store {
         let buffered: Vec<_> = keys.iter().map(|key| buffered(key)).collect();
         let left = buffered.iter().filter(|value| value.is_none()).count();
         let mut stored = StoredRows { store: self, family, last, left, cursor: None, served: MIN_ROWS };
-        for (key, value) in keys.iter().zip(buffered) {
+        for (at, (key, value)) in keys.iter().zip(buffered).enumerate() {
+            let with_later_rows = |_| {
+                let rows = keys[at..].iter().take(MAX_LOADED_ROWS).map(|key| Load::Row(family, key.clone()));
+                on_miss.map_or(Ok(()), |handler| handler.missed(rows.collect()))
+            };
             let flow = match value {
                 Some(value) => visit(value)?,
-                None => stored.visit(key, visit)?,
+                None => stored.visit(key, on_miss.and(Some(&with_later_rows as _)), visit)?,
             };
             if flow.is_break() {
                 break;
@@ -60,11 +69,11 @@ struct StoredRows<'a> {
 }
 
 impl StoredRows<'_> {
-    fn visit(&mut self, key: &[u8], visit: &mut ValueVisitor<'_>) -> Outcome<Flow> {
-        self.position(key)?;
+    fn visit(&mut self, key: &[u8], on_miss: OnMiss<'_>, visit: &mut ValueVisitor<'_>) -> Outcome<Flow> {
+        self.position(key, on_miss.is_some() && self.store.disk.is_slow())?;
         self.left -= 1;
         let Some(cursor) = &self.cursor else {
-            let found = self.store.get(None, self.family, key, |value| visit(Some(value)))?;
+            let found = self.store.newest(self.family, key, on_miss, |value| visit(Some(value)))?;
             return found.unwrap_or_else(|| visit(None));
         };
         self.served += 1;
@@ -72,7 +81,7 @@ impl StoredRows<'_> {
     }
 
     /// Leaves an iterator at the first row from `key` on, or none if a look-up is cheaper.
-    fn position(&mut self, key: &[u8]) -> Outcome<()> {
+    fn position(&mut self, key: &[u8], is_cached_only: bool) -> Outcome<()> {
         if let Some(cursor) = &mut self.cursor
             && step_to(cursor, key)?
         {
@@ -80,11 +89,11 @@ impl StoredRows<'_> {
         }
         self.cursor = None;
         if self.left >= MIN_ROWS && self.served >= MIN_ROWS {
-            let mut options = ReadOptions::default();
+            let mut options = if is_cached_only { disk::cached_only() } else { ReadOptions::default() };
             options.set_max_skippable_internal_keys(MAX_TOMBSTONES);
             let range = KeyRange::new(KeyBuf::from_slice(key), join(&[self.last, &[0]]));
             let cursor = self.store.cursor_with(options, None, self.family, &range, Direction::Forward)?;
-            self.cursor = (!cursor.hit_skip_limit()).then_some(cursor);
+            self.cursor = (!cursor.is_incomplete()).then_some(cursor);
             self.served = 0;
         }
         Ok(())
@@ -104,7 +113,7 @@ fn step_to(cursor: &mut Cursor<'_>, key: &[u8]) -> Outcome<bool> {
             return Ok(false);
         }
     }
-    Ok(!cursor.hit_skip_limit())
+    Ok(!cursor.is_incomplete())
 }
 
 #[cfg(test)]
@@ -138,7 +147,7 @@ mod tests {
             found.push(value.map(<[u8]>::to_vec));
             Ok(Flow::Continue(()))
         };
-        store.multi_get(FAMILY, &keys, |_| None, visit).unwrap();
+        store.multi_get(FAMILY, &keys, |_| None, None, visit).unwrap();
         let expected = wanted.iter().map(|row| live.contains(row).then(|| vec![*row as u8; len]));
         assert_eq!(found, expected.collect::<Vec<_>>());
         context.metric(PerfMetric::GetFromMemtableCount)

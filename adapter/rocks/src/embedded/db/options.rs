@@ -1,4 +1,7 @@
-//! RocksDB's options: tuned for small machines, with memory bounded by the configuration.
+//! RocksDB's options: scaled to the machine, with memory bounded by the configuration.
+
+use std::num::NonZero;
+use std::thread::available_parallelism;
 
 use conf::config::Storage;
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Error, LogLevel, Options};
@@ -26,7 +29,10 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     let mut options = Options::default();
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(geometry.write_buffer);
-    options.set_max_background_jobs(2);
+    let threads = geometry.compaction_threads(available_parallelism().map_or(1, NonZero::get));
+    // RocksDB keeps a quarter of the jobs for flushes, and at least one.
+    options.set_max_background_jobs(i32::from(threads + (threads / 3).max(1)));
+    options.set_max_subcompactions(threads.into());
     options.set_max_open_files(i32::try_from(config.max_open_files).unwrap_or(i32::MAX));
     // There is a single writer, so concurrent memtable inserts would only add overhead.
     options.set_allow_concurrent_memtable_write(false);

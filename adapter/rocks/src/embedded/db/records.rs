@@ -6,6 +6,7 @@ use adapter_api::batch::Batch;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::MAX_DATABASES;
 
+use crate::embedded::cold::OnMiss;
 use crate::embedded::db::names::split_name;
 use crate::embedded::db::record_cache::RecordCache;
 use crate::embedded::db::schema::{Family, meta_key, split_point};
@@ -25,7 +26,12 @@ fn is_internal(place: &[u8]) -> bool {
 impl Store {
     /// Looks up a record, in memory first. A miss is cached only for an internal key: commands such as `EVALSHA` read
     /// the same missing ones each time, whereas clients' misses would displace their data.
-    pub(super) fn get_record<T>(&self, place: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
+    pub(super) fn get_record<T>(
+        &self,
+        place: &[u8],
+        on_miss: OnMiss<'_>,
+        decode: impl FnOnce(&[u8]) -> T,
+    ) -> Outcome<Option<T>> {
         let changes = {
             let records = self.records();
             if let Some(record) = records.get(place) {
@@ -33,8 +39,7 @@ impl Store {
             }
             records.changes()
         };
-        let found = self.db.get_pinned_cf_opt(self.cf(Family::Meta)?, place, &self.reads);
-        let record = found.map_err(self.faults.record("read"))?;
+        let record = self.stored(Family::Meta, place, on_miss)?;
         if changes.is_some()
             && (record.is_some() || is_internal(place))
             && let Ok(mut records) = self.records.try_write()
@@ -111,7 +116,7 @@ mod tests {
         let (_dir, store) = new_store();
         for database in around(MAX_DATABASES) {
             let place = meta_key(&name_of(database.into(), b"k"));
-            let exists = || store.get_record(&place, |_| ()).unwrap().is_some();
+            let exists = || store.get_record(&place, None, |_| ()).unwrap().is_some();
             assert!(!exists());
             assert_eq!(store.records().get(&place).is_some(), database >= MAX_DATABASES);
             commit(&store, |txn| {

@@ -2,23 +2,28 @@
 
 use std::cmp::Ordering;
 
+use adapter_api::blocking;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow};
-use rocksdb::perf::{PerfContext, PerfMetric};
+use rocksdb::perf::PerfMetric;
 use rocksdb::{ReadOptions, Snapshot};
 use smallvec::SmallVec;
 
+use crate::embedded::cold::{Load, OnMiss};
 use crate::embedded::db::cursor::Cursor;
+use crate::embedded::db::disk;
 use crate::embedded::db::effects::{Effect, Effects, Rows};
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::Layers;
-use crate::embedded::db::schema::{Family, KeyBuf};
+use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
 
 /// The maximum number of consecutive tombstones that a brief scan skips.
 const BRIEF_TOMBSTONES: u64 = 4096;
+/// A scan that misses loads this many rows for each that it has visited.
+const LOAD_FACTOR: u64 = 4;
 
 /// The callback of a scan, given the key and the value.
 pub(crate) type Visitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
@@ -48,19 +53,20 @@ impl Store {
         layers: &Layers,
         family: Family,
         key: &[u8],
+        on_miss: OnMiss<'_>,
         decode: impl FnOnce(&[u8]) -> T,
     ) -> Outcome<Option<T>> {
         if let Some(effect) = layers.get(family, key) {
             return Ok(effect.value.as_deref().map(decode));
         }
         if !RowCache::covers(family) {
-            return self.get(None, family, key, decode);
+            return self.newest(family, key, on_miss, decode);
         }
         let row = RowKey::of(key);
         if let Some(value) = self.row_cache.get(family, &row) {
             return Ok(Some(decode(&value)));
         }
-        self.get(None, family, key, |value| {
+        self.newest(family, key, on_miss, |value| {
             self.row_cache.insert(family, row, value);
             decode(value)
         })
@@ -74,16 +80,66 @@ impl Store {
         below: ScanBase<'a>,
         visit: &mut Visitor<'_>,
     ) -> Outcome<Flow> {
+        self.merge(scan, layers, below, false, visit)?.ok_or(Stop::Pending)
+    }
+
+    /// Like `scan`, with a handler for misses. No run may be committed meanwhile.
+    pub(crate) fn scan_newest<'a>(
+        &'a self,
+        scan: &Scan<'_>,
+        layers: impl Iterator<Item = &'a Effects>,
+        below: ScanBase<'a>,
+        on_miss: OnMiss<'_>,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Flow> {
+        let Scan { family, range, direction } = *scan;
+        // A scan of records bypasses the block cache.
+        let Some(handler) = on_miss.filter(|_| self.disk.is_slow() && family != Family::Meta) else {
+            return self.scan(scan, layers, below, visit);
+        };
+        let layers: SmallVec<[&Effects; 3]> = layers.collect();
+        let (mut last, mut visited) = (KeyBuf::new(), 0);
+        let cached = self.merge(scan, layers.iter().copied(), below, true, &mut |key, value| {
+            last.clear();
+            last.extend_from_slice(key);
+            visited += 1;
+            visit(key, value)
+        })?;
+        if let Some(flow) = cached {
+            return Ok(flow);
+        }
+        let rest = match direction {
+            _ if visited == 0 => range.clone(),
+            Direction::Forward => KeyRange { lower: join(&[&last, &[0]]), upper: range.upper.clone() },
+            Direction::Backward => KeyRange::new(range.lower.clone(), last),
+        };
+        let (rows, is_brief) = ((visited + 1) * LOAD_FACTOR, matches!(below, ScanBase::StoredBriefly));
+        handler.missed(vec![Load::Range { family, range: rest.clone(), direction, rows, is_brief }])?;
+        blocking(|| self.scan(&Scan { range: &rest, ..*scan }, layers.into_iter(), below, visit))
+    }
+
+    /// Returns `None` if a scan that `is_cached_only` has missed.
+    fn merge<'a>(
+        &'a self,
+        scan: &Scan<'_>,
+        layers: impl Iterator<Item = &'a Effects>,
+        below: ScanBase<'a>,
+        is_cached_only: bool,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Option<Flow>> {
         let Scan { family, range, direction } = *scan;
         if range.is_empty() {
-            return Ok(Flow::Continue(()));
+            return Ok(Some(Flow::Continue(())));
         }
         let skipped_before = tombstones_skipped();
         let stored = match below {
             ScanBase::Nothing => None,
+            ScanBase::Stored(snapshot) if is_cached_only => {
+                Some(self.cursor_with(disk::cached_only(), snapshot, family, range, direction)?)
+            }
             ScanBase::Stored(snapshot) => Some(self.cursor(snapshot, family, range, direction)?),
             ScanBase::StoredBriefly => {
-                let mut options = ReadOptions::default();
+                let mut options = if is_cached_only { disk::cached_only() } else { ReadOptions::default() };
                 options.set_max_skippable_internal_keys(BRIEF_TOMBSTONES);
                 Some(self.cursor_with(options, None, family, range, direction)?)
             }
@@ -91,7 +147,10 @@ impl Store {
         let layers = layers.filter(|effects| !effects.is_empty());
         let layers = layers.map(|effects| LayerCursor::new(effects.range(range), direction)).collect();
         let mut merge = Merge { layers, stored, direction, visited: 0, skipped: 0 };
-        let stopped_at = merge.run(visit)?;
+        let stopped_at = match merge.run(visit) {
+            Err(Stop::Pending) if merge.stored.as_ref().is_some_and(Cursor::has_missed) => return Ok(None),
+            stopped_at => stopped_at?,
+        };
         let flow = if stopped_at.is_some() { Flow::Break(()) } else { Flow::Continue(()) };
         let skipped = merge.skipped + tombstones_skipped().saturating_sub(skipped_before);
         self.chores.note_waste(skipped.saturating_sub(merge.visited), || {
@@ -102,16 +161,13 @@ impl Store {
             };
             (family, passed)
         });
-        Ok(flow)
+        Ok(Some(flow))
     }
 }
 
 /// How many tombstones RocksDB's iterators have stepped over on this thread.
 fn tombstones_skipped() -> u64 {
-    thread_local! {
-        static CONTEXT: PerfContext = PerfContext::default();
-    }
-    CONTEXT.with(|context| context.metric(PerfMetric::InternalDeleteSkippedCount))
+    disk::thread_count(PerfMetric::InternalDeleteSkippedCount)
 }
 
 /// A position in one layer.
@@ -161,7 +217,7 @@ impl Merge<'_> {
             if below.is_none()
                 && let Some(ended) = &self.stored
             {
-                if ended.hit_skip_limit() {
+                if ended.is_incomplete() {
                     return Err(Stop::Pending);
                 }
                 self.stored = None;
@@ -207,9 +263,15 @@ mod tests {
             store.put(&mut batch, family, b"live", b"").unwrap();
             store.write(batch).unwrap();
             let scan = Scan { family, range: &KeyRange::from(KeyBuf::new()), direction: Direction::Forward };
-            match store
-                .scan(&scan, std::iter::empty(), ScanBase::StoredBriefly, &mut |_, _| Ok(Flow::Break(())))
-            {
+            let on_miss = |_| -> Outcome<()> { panic!("tombstones are no miss") };
+            store.disk.assume_slow();
+            match store.scan_newest(
+                &scan,
+                std::iter::empty(),
+                ScanBase::StoredBriefly,
+                Some(&on_miss),
+                &mut |_, _| Ok(Flow::Break(())),
+            ) {
                 Ok(flow) => assert!(flow.is_break() && count <= BRIEF_TOMBSTONES, "{count}"),
                 Err(stop) => assert!(matches!(stop, Stop::Pending) && count > BRIEF_TOMBSTONES, "{count}"),
             }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Following};
@@ -14,8 +14,10 @@ use rocksdb::{
     WriteBatch, WriteOptions,
 };
 
+use super::disk::{self, Disk};
 use super::faults::Faults;
 use super::geometry::Geometry;
+use crate::embedded::cold::OnMiss;
 use crate::embedded::db::chores::MaintenanceQueue;
 use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
@@ -43,6 +45,10 @@ const MAX_BUFFERED_ROW_BYTES: usize = 32 * 1024 * 1024;
 pub(crate) struct Store {
     pub(super) db: DB,
     pub(super) reads: ReadOptions,
+    pub(super) cached_reads: ReadOptions,
+    pub(crate) disk: Disk,
+    /// Set by [`Store::share`].
+    this: Weak<Self>,
     writes: WriteOptions,
     pub(super) log: Log,
     /// The changes not yet flushed, if values are offloaded to another storage.
@@ -189,6 +195,9 @@ impl Store {
         Ok(Self {
             db,
             reads: ReadOptions::default(),
+            cached_reads: disk::cached_only(),
+            disk: Disk::default(),
+            this: Weak::new(),
             writes,
             log: setup.log,
             dirty_log: setup.dirty_log.then(DirtyLog::default),
@@ -213,6 +222,16 @@ impl Store {
             geometry,
             removal: Removal::of(dir),
         })
+    }
+
+    /// Lets reader threads use the store.
+    pub(crate) fn share(self) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self { this: Weak::clone(this), ..self })
+    }
+
+    /// `None` unless the store is [shared](Self::share).
+    pub(crate) fn handle(&self) -> Option<Arc<Self>> {
+        self.this.upgrade()
     }
 
     /// Removes content that a run spilled but never committed.
@@ -429,16 +448,25 @@ impl Store {
         key: &[u8],
         decode: impl FnOnce(&[u8]) -> T,
     ) -> Outcome<Option<T>> {
-        if family == Family::Meta && snapshot.is_none() {
-            return self.get_record(key, decode);
-        }
+        let Some(snapshot) = snapshot else { return self.newest(family, key, None, decode) };
         let cf = self.cf(family)?;
-        let found = match snapshot {
-            Some(snapshot) => snapshot.get_pinned_cf(cf, key),
-            None => self.db.get_pinned_cf_opt(cf, key, &self.reads),
-        };
-        let found = found.map_err(self.faults.record("read"))?;
+        let found =
+            self.disk.observe(|| snapshot.get_pinned_cf(cf, key)).map_err(self.faults.record("read"))?;
         Ok(found.map(|value| decode(&value)))
+    }
+
+    /// Like `get` without a snapshot.
+    pub(crate) fn newest<T>(
+        &self,
+        family: Family,
+        key: &[u8],
+        on_miss: OnMiss<'_>,
+        decode: impl FnOnce(&[u8]) -> T,
+    ) -> Outcome<Option<T>> {
+        if family == Family::Meta {
+            return self.get_record(key, on_miss, decode);
+        }
+        Ok(self.stored(family, key, on_miss)?.map(|value| decode(&value)))
     }
 
     /// A cursor at the first key of a range, or at the last if backward; at the snapshot if there is one. Without a
@@ -477,10 +505,10 @@ impl Store {
             Some(snapshot) => snapshot.raw_iterator_cf_opt(cf, options),
             None => self.db.raw_iterator_cf_opt(cf, options),
         };
-        match direction {
+        self.disk.observe(|| match direction {
             Direction::Forward => inner.seek_to_first(),
             Direction::Backward => inner.seek_to_last(),
-        }
+        });
         let cursor = Cursor { inner, direction, faults: &self.faults };
         cursor.check()?;
         Ok(cursor)

@@ -133,7 +133,11 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         for range in ranges_from(id, from) {
             let flow = self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
                 let (_, name) = split_meta_key(place)?;
-                let (record, _) = Record::decode(bytes)?;
+                let record = if self.source.is_walk() {
+                    self.remember_stored(name, bytes)?
+                } else {
+                    Record::decode(bytes)?.0
+                };
                 if record.is_due(self.now_ms) {
                     self.note_expired(name);
                     return Ok(Flow::Continue(()));

@@ -57,6 +57,11 @@ pub(crate) trait Reader {
     /// The state, for its counts.
     fn state(&self) -> Outcome<State>;
 
+    /// Whether the content of each scanned key is read.
+    fn is_walk(&self) -> bool {
+        false
+    }
+
     /// Whether data is being adopted.
     fn is_loading(&self) -> bool;
 

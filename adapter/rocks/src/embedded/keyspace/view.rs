@@ -14,6 +14,8 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
 use rocksdb::Snapshot;
 
+use crate::embedded::cold::retry::until_cached;
+use crate::embedded::cold::{OnMiss, walk};
 use crate::embedded::db::commit_lock::CommitPin;
 use crate::embedded::db::effects::Effect;
 use crate::embedded::db::key_range::KeyRange;
@@ -82,6 +84,9 @@ struct Detached<'s> {
 pub(crate) struct StoreReader<'s> {
     store: &'s Store,
     remote: Option<&'s dyn RemoteValues>,
+    /// Used unless the view has a snapshot.
+    on_miss: OnMiss<'s>,
+    is_walk: bool,
     isolation: Isolation<'s>,
     pace: ViewBudget,
     spent: Cell<u64>,
@@ -92,7 +97,18 @@ pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
 
 impl<'s> View<'s> {
     fn isolated(store: &'s Store, now_ms: u64, pace: ViewBudget, isolation: Isolation<'s>) -> Self {
-        Self::over(StoreReader { store, remote: None, isolation, pace, spent: Cell::new(0) }, now_ms)
+        Self::over(
+            StoreReader {
+                store,
+                remote: None,
+                on_miss: None,
+                is_walk: false,
+                isolation,
+                pace,
+                spent: Cell::new(0),
+            },
+            now_ms,
+        )
     }
 
     /// A view that never waits, for a command that is probably brief. Returns [`Stop::Pending`] if the
@@ -115,6 +131,13 @@ impl<'s> View<'s> {
         Self::isolated(store, now_ms, pace, isolation)
     }
 
+    /// Runs a short read of the node's own, without holding up commits while its data is loaded. It may run repeatedly.
+    pub(crate) fn pinned<T>(store: &Store, now_ms: u64, read: impl Fn(View<'_>) -> T) -> T {
+        until_cached(store, |on_miss| {
+            read(View::short(store, now_ms, ViewBudget::Unhurried).on_miss(on_miss))
+        })
+    }
+
     /// A stable view of the given keys, or `None` if they have too much buffered data to copy. Reading any other key
     /// returns [`Stop::Pending`].
     pub(crate) fn detached(
@@ -122,6 +145,17 @@ impl<'s> View<'s> {
         now_ms: u64,
         database: u8,
         keys: &[&[u8]],
+    ) -> Outcome<Option<Self>> {
+        until_cached(store, |on_miss| Self::try_detach(store, now_ms, database, keys, on_miss))
+    }
+
+    /// The result is void if `on_miss` has stopped a look-up.
+    fn try_detach(
+        store: &'s Store,
+        now_ms: u64,
+        database: u8,
+        keys: &[&[u8]],
+        on_miss: OnMiss<'_>,
     ) -> Outcome<Option<Self>> {
         let _commits = store.pin_commits();
         let (layers, state) = (store.layers(), store.state());
@@ -135,7 +169,11 @@ impl<'s> View<'s> {
         };
         for key in keys {
             let place = meta_key(&name_of(state.databases.id(database), key));
-            let value = store.get(None, Family::Meta, &place, <[u8]>::to_vec)?;
+            let value = match store.newest(Family::Meta, &place, on_miss, <[u8]>::to_vec) {
+                // The other keys are loaded together with this one.
+                Err(Stop::Pending) => None,
+                value => value?,
+            };
             let record = value.as_deref().map(Record::decode).transpose()?.map(|(record, _)| record);
             if !add(
                 Family::Meta,
@@ -162,6 +200,26 @@ impl<'s> View<'s> {
     /// A view pinned at the first look-up, for as long as it lives.
     pub(crate) fn fixed(store: &'s Store, now_ms: u64) -> Self {
         Self::isolated(store, now_ms, ViewBudget::Unhurried, Isolation::Snapshot(OnceCell::new()))
+    }
+
+    /// A fixed view for reading all content. Its clock is 0, so that it includes the expired keys which the log has not
+    /// removed yet.
+    pub(crate) fn for_walk(store: &'s Store) -> Self {
+        let mut view = Self::fixed(store, 0);
+        view.source.is_walk = true;
+        view
+    }
+
+    /// The rows as of the last time that the buffer was written. The view has no valid state.
+    pub(crate) fn without_buffer(store: &'s Store) -> Self {
+        let snapshot = OnceCell::from(Box::new((store.raw_snapshot(), State::default())));
+        Self::isolated(store, 0, ViewBudget::Unhurried, Isolation::Snapshot(snapshot))
+    }
+
+    /// Sets what happens instead of a wait for a slow disk.
+    pub(crate) fn on_miss(mut self, on_miss: OnMiss<'s>) -> Self {
+        self.source.on_miss = on_miss;
+        self
     }
 
     /// Sets where remote values come from.
@@ -229,7 +287,7 @@ impl<'s> StoreReader<'s> {
     fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         let below =
             if self.pace == ViewBudget::Brief { ScanBase::StoredBriefly } else { ScanBase::Stored(None) };
-        self.store.scan(scan, layers.of(scan.family), below, &mut |key, value| {
+        self.store.scan_newest(scan, layers.of(scan.family), below, self.on_miss, &mut |key, value| {
             // The bytes of chunks are counted before they are read.
             let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
             self.spend(1 + bytes as u64 / BYTES)?;
@@ -271,7 +329,7 @@ impl Reader for StoreReader<'_> {
                 self.spend(LOOKUP)?;
                 let layers = layers.get_or_init(|| self.store.layers());
                 let counted = |value: &[u8]| self.spend(value.len() as u64 / BYTES).map(|()| decode(value));
-                return self.store.row(layers, family, key, counted)?.transpose();
+                return self.store.row(layers, family, key, self.on_miss, counted)?.transpose();
             }
             (Isolation::Detached(detached), _) => match detached.copy[family as usize].get(key) {
                 Some(effect) => return Ok(effect.value.as_deref().map(decode)),
@@ -280,7 +338,10 @@ impl Reader for StoreReader<'_> {
             },
             (Isolation::Snapshot(_), _) => {}
         }
-        let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
+        let found = match self.snapshot()? {
+            Some((snapshot, _)) => self.store.get(Some(snapshot), family, key, decode)?,
+            None => self.store.newest(family, key, self.on_miss, decode)?,
+        };
         self.check_ids()?;
         Ok(found)
     }
@@ -295,6 +356,7 @@ impl Reader for StoreReader<'_> {
             family,
             keys,
             |key| Some(layers.get(family, key)?.value.as_deref()),
+            self.on_miss,
             &mut |value| {
                 self.spend(value.map_or(0, <[u8]>::len) as u64 / BYTES)?;
                 visit(value)
@@ -313,6 +375,9 @@ impl Reader for StoreReader<'_> {
         match (&self.isolation, family) {
             (Isolation::Snapshot(_), _) => {
                 let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
+                if self.is_walk && family == Family::Meta && direction == Direction::Forward {
+                    return walk::scan_records(self.store, snapshot, range, visit);
+                }
                 self.store.scan(&scan, std::iter::empty(), ScanBase::Stored(snapshot), visit)
             }
             // Buffered records are unordered.
@@ -355,6 +420,10 @@ impl Reader for StoreReader<'_> {
             }
             _ => Ok(self.snapshot()?.map_or(database.into(), |(_, state)| state.databases.id(database))),
         }
+    }
+
+    fn is_walk(&self) -> bool {
+        self.is_walk
     }
 
     fn is_loading(&self) -> bool {

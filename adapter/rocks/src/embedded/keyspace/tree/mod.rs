@@ -16,7 +16,7 @@ use adapter_api::keyspace::{Direction, Flow};
 
 use crate::embedded::db::entries::{Entries, Entry, Malformed};
 use crate::embedded::db::row::compare;
-use crate::embedded::db::schema::{Family, place_key};
+use crate::embedded::db::schema::{Family, decode_score, member_key, place_key, score_entry};
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::reader::Reader;
 
@@ -86,6 +86,18 @@ fn child_for<'p>(
         found = entry;
     }
     Ok(found)
+}
+
+/// Reads a member, and the pages on the way to its score and to `new_score`.
+pub(crate) fn read_paths(
+    source: &impl Reader,
+    version: u64,
+    member: &[u8],
+    new_score: Option<f64>,
+) -> Outcome<()> {
+    let score = source.get(Family::Members, &member_key(version, member), decode_score)?.transpose()?;
+    let tree = Tree { source, version };
+    score.into_iter().chain(new_score).try_for_each(|score| tree.rank(&score_entry(score, member)).map(drop))
 }
 
 /// A step of a descent.

@@ -25,10 +25,12 @@ use adapter_api::keyspace::{Following, Order};
 use adapter_api::reserved::ADOPTION;
 use mark::Savepoint;
 use readahead::Readahead;
+pub(crate) use removal::MAX_POINT_DELETES;
 use rocksdb::Snapshot;
 use rocksdb::WriteBatch;
 use speculative::{Speculated, Speculation};
 
+use crate::embedded::cold::OnMiss;
 use crate::embedded::db::effects::{Applied, Effect, Effects};
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion};
@@ -63,6 +65,7 @@ pub(crate) struct Overlay<'s> {
     /// The buffered rows of earlier runs.
     layers: Layers,
     remote: Option<&'s dyn RemoteValues>,
+    pub(crate) on_miss: OnMiss<'s>,
     pub(crate) state: State,
     /// The revision assigned to changed keys.
     pub(crate) revision: u64,
@@ -132,6 +135,7 @@ impl<'s> Overlay<'s> {
             store,
             layers,
             remote,
+            on_miss: None,
             state,
             revision: 0,
             order: Order::Hash,

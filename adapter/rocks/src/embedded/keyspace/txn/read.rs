@@ -55,7 +55,8 @@ impl Overlay<'_> {
             Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
             None => self.dry_run,
         };
-        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), ScanBase::Stored(snapshot), visit)
+        let layers = pending.chain(self.layers.of(scan.family));
+        self.store.scan_newest(scan, layers, ScanBase::Stored(snapshot), self.on_miss, visit)
     }
 }
 
@@ -83,9 +84,9 @@ impl Reader for Overlay<'_> {
         }
         // Spilled rows are not committed, so they must not enter the row cache.
         if family == Family::Meta || family.version_of(key).is_some_and(|version| version >= self.new_from) {
-            return self.store.get(None, family, key, decode);
+            return self.store.newest(family, key, self.on_miss, decode);
         }
-        self.store.row(&self.layers, family, key, decode)
+        self.store.row(&self.layers, family, key, self.on_miss, decode)
     }
 
     fn multi_get(&self, family: Family, keys: &[KeyBuf], visit: &mut ValueVisitor<'_>) -> Outcome<()> {
@@ -95,7 +96,7 @@ impl Reader for Overlay<'_> {
         let buffered = |key: &[u8]| {
             self.uncommitted(family, key).or_else(|| Some(self.layers.get(family, key)?.value.as_deref()))
         };
-        self.store.multi_get(family, keys, buffered, visit)
+        self.store.multi_get(family, keys, buffered, self.on_miss, visit)
     }
 
     fn scan(

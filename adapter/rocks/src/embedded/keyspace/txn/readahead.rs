@@ -58,10 +58,11 @@ impl Overlay<'_> {
             KeyRange::new(place_key(version, ahead.places.start), place_key(version, ahead.places.end));
         let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
         let mut bytes = 0;
-        let _ = self.store.scan(
+        let _ = self.store.scan_newest(
             &scan,
             self.layers.of(scan.family),
             ScanBase::Stored(None),
+            self.on_miss,
             &mut |key, value| {
                 bytes += value.len() as u64;
                 ahead.rows.push((RowKey::of(key), value.to_vec()));

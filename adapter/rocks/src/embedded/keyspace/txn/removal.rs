@@ -13,7 +13,7 @@ use crate::embedded::keyspace::reader::Reader;
 
 /// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
 /// memtable flush ([`tombstones`](crate::embedded::db::tombstones)). They pay off only for many rows.
-const MAX_POINT_DELETES: u64 = 512;
+pub(crate) const MAX_POINT_DELETES: u64 = 512;
 /// After this many point deletes in a run, they would take too much memory: a short command can name many keys.
 const MAX_POINT_DELETES_OF_RUN: u64 = 1 << 20;
 /// Up to this many point deletes take no more memory than a range deletion.

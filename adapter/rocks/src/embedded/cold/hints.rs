@@ -1,0 +1,137 @@
+//! The loads that follow from the arguments of commands: first the records, and then the rows that they lead to.
+
+use std::collections::HashSet;
+
+use adapter_api::Batch;
+use adapter_api::keyspace::{End, Kind};
+use adapter_commands::command::named_data::{self, Part};
+
+use super::readers::Readers;
+use super::{Load, STOP};
+use crate::embedded::db::names::name_of;
+use crate::embedded::db::schema::{
+    CHUNK, Family, KeyBuf, Record, member_key, meta_key, place_key, version_range,
+};
+use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::txn::MAX_POINT_DELETES;
+
+/// The limit on the memory of one list of hints.
+const MAX_BYTES: usize = 16 << 20;
+
+/// Parts of keys that are likely to be read, each with the place of its record.
+#[derive(Default)]
+pub(crate) struct Hints {
+    parts: Vec<(KeyBuf, Part)>,
+    bytes: usize,
+}
+
+impl Hints {
+    /// Adds what a call names, as far as there is room.
+    pub(crate) fn add_call(&mut self, store: &Store, database: u8, args: &[&[u8]]) {
+        named_data::visit(database, args, &mut |database, key, part| self.add(store, database, key, part));
+    }
+
+    pub(crate) fn add_batch(&mut self, store: &Store, batch: &Batch) {
+        let (mut commands, mut args) = (batch.commands(), Vec::new());
+        // A malformed command is reported when it is applied.
+        while let Ok(true) = commands.next_into(&mut args) {
+            self.add_call(store, commands.database().unwrap_or(0), &args);
+        }
+    }
+
+    /// Returns `None` if there is no room.
+    pub(crate) fn add(&mut self, store: &Store, database: u8, key: &[u8], part: Part) -> Option<()> {
+        let element = if let Part::Element(name, _) = &part { name.len() } else { 0 };
+        self.bytes += size_of::<(KeyBuf, Part)>() + key.len() + element;
+        (!self.is_full())
+            .then(|| self.parts.push((meta_key(&name_of(store.database_id(database), key)), part)))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.parts.len()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes > MAX_BYTES
+    }
+
+    /// Removes the first `count` hints.
+    pub(super) fn take(&mut self, count: usize) -> Self {
+        let parts = self.parts.drain(..count.min(self.len())).collect();
+        if self.parts.is_empty() {
+            self.bytes = 0;
+        }
+        Self { parts, bytes: 0 }
+    }
+
+    /// Loads the hinted data and `missed`.
+    pub(crate) async fn load(&self, store: &Store, readers: &Readers, missed: Vec<Load>) {
+        readers.load(store, self.records(store, missed)).await;
+        readers.load(store, self.rows(store)).await;
+    }
+
+    /// Like `load`. Blocking.
+    pub(super) fn load_now(&self, store: &Store, readers: &Readers, missed: Vec<Load>) {
+        readers.load_now(store, self.records(store, missed));
+        readers.load_now(store, self.rows(store));
+    }
+
+    fn records(&self, store: &Store, missed: Vec<Load>) -> Vec<Load> {
+        let records = self.parts.iter().map(|(place, _)| Load::Row(Family::Meta, place.clone()));
+        uncached(store, missed.into_iter().chain(records))
+    }
+
+    fn rows(&self, store: &Store) -> Vec<Load> {
+        let rows = self.parts.iter().filter_map(|(place, part)| {
+            let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
+            row_of(&store.newest(Family::Meta, place, STOP, decode).ok()??.ok()?, part)
+        });
+        uncached(store, rows)
+    }
+}
+
+fn uncached(store: &Store, loads: impl Iterator<Item = Load>) -> Vec<Load> {
+    let mut seen = HashSet::new();
+    let mut is_first = |load: &Load| match load {
+        Load::Row(family, key) => seen.insert((*family, key.clone())),
+        Load::Range { family, range, .. } => seen.insert((*family, range.lower.clone())),
+        Load::Ranked { .. } => true,
+    };
+    loads.filter(|load| is_first(load) && !load.is_cached(store)).collect()
+}
+
+/// What holds a part of a key, unless the record does.
+fn row_of(record: &Record, part: &Part) -> Option<Load> {
+    let (version, family) = (record.version?, *record.families().first()?);
+    let at = |place| Load::Row(family, place_key(version, place));
+    let index = |end: &End| if *end == End::Head { 0 } else { record.len.saturating_sub(1) };
+    Some(match (record.kind, part) {
+        (Kind::String, Part::End(end)) => at(index(end) / CHUNK),
+        (Kind::String, Part::Offset(offset)) => at(offset / CHUNK),
+        (Kind::List, Part::End(end)) => at(record.head + index(end)),
+        (Kind::String | Kind::List, _) => return None,
+        (_, Part::Removal) if record.len > MAX_POINT_DELETES => return None,
+        (_, Part::Removal) => Load::first_rows(family, version_range(version), MAX_POINT_DELETES),
+        (Kind::Hash | Kind::Set, Part::Element(name, _)) => Load::Row(family, member_key(version, name)),
+        (Kind::SortedSet, Part::Element(member, score)) => {
+            Load::Ranked { version, member: member.clone(), score: *score }
+        }
+        // The first row is the header of a stream, or the root of a document.
+        (kind, Part::Unknown) if kind.has_records() => Load::first_rows(family, version_range(version), 1),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn hints_are_dropped_beyond_the_memory_limit() {
+        let (_dir, store) = new_store();
+        let kept = around(MAX_BYTES - size_of::<(KeyBuf, Part)>())
+            .map(|len| Hints::default().add(&store, 0, b"", Part::Element(vec![0; len], None)).is_some());
+        assert_eq!(kept, [true, true, false]);
+    }
+}

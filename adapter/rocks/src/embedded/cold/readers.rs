@@ -1,0 +1,74 @@
+//! The threads that run loads. They start on demand and end when idle. RocksDB's `MultiGet` would need io_uring to
+//! overlap reads.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, mpsc};
+
+use adapter_api::blocking;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
+
+use super::Load;
+use crate::embedded::db::store::Store;
+
+/// For applying the log, which clients' reads must not hold up.
+pub(crate) static FOR_RUNS: LazyLock<Readers> = LazyLock::new(|| Readers::new(64, 64));
+/// For everything else. One large request leaves threads for the others.
+pub(crate) static FOR_READS: LazyLock<Readers> = LazyLock::new(|| Readers::new(96, 32));
+
+/// A pool of threads.
+pub(crate) struct Readers {
+    /// Only its blocking threads are used. Without it nothing is loaded, and commands read for themselves.
+    pool: Option<Runtime>,
+    threads_per_request: usize,
+}
+
+/// The loads of one caller, shared by the threads that work on them.
+struct Request<S> {
+    store: Arc<Store>,
+    loads: Vec<Load>,
+    next: AtomicUsize,
+    /// Dropping it wakes the caller. It is declared last, so that the caller may then close the store.
+    _done: S,
+}
+
+impl Readers {
+    fn new(threads: usize, threads_per_request: usize) -> Self {
+        let pool =
+            Builder::new_current_thread().max_blocking_threads(threads).thread_name("disk-reader").build();
+        Self { pool: pool.ok(), threads_per_request }
+    }
+
+    /// Runs loads concurrently. Failures are left to the command that needs the data.
+    pub(super) async fn load(&self, store: &Store, loads: Vec<Load>) {
+        let (done, ended) = oneshot::channel::<()>();
+        self.start(store, loads, done);
+        let _ = ended.await;
+    }
+
+    /// Like `load`. Blocking.
+    pub(super) fn load_now(&self, store: &Store, loads: Vec<Load>) {
+        match &loads[..] {
+            [] => {}
+            [only] => drop(blocking(|| only.run(store))),
+            _ => blocking(|| {
+                let (done, ended) = mpsc::channel::<()>();
+                self.start(store, loads, done);
+                let _ = ended.recv();
+            }),
+        }
+    }
+
+    fn start(&self, store: &Store, loads: Vec<Load>, done: impl Send + Sync + 'static) {
+        let (Some(pool), Some(store)) = (&self.pool, store.handle()) else { return };
+        let threads = loads.len().min(self.threads_per_request);
+        let request = Arc::new(Request { store, loads, next: AtomicUsize::new(0), _done: done });
+        for request in std::iter::repeat_n(request, threads) {
+            pool.spawn_blocking(move || {
+                while let Some(load) = request.loads.get(request.next.fetch_add(1, Ordering::Relaxed)) {
+                    let _ = load.run(&request.store);
+                }
+            });
+        }
+    }
+}
