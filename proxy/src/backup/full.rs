@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::backup::LogError;
+use raft::backup::{LogError, Point};
 use raft::version::WITH_SHARED_STATE;
 use tokio::time::Instant;
 
@@ -54,13 +54,17 @@ impl FullBackups<'_> {
         let mut catalog = self.own_catalog().await?;
         self.show(&catalog);
         if self.time_left(&catalog).await?.is_zero() || !self.is_usable(&catalog).await? {
-            let file = self.take(&catalog.timeline).await?;
+            let taken = self.take(&catalog.timeline).await;
+            if scheduler.in_progress.send_replace(None).is_some() && taken.is_err() {
+                scheduler.backups_changed.notify_one();
+            }
+            let file = taken?;
             catalog = scheduler.catalog(&catalog.timeline).await?;
             self.readable = catalog.backups.iter().copied().find(|(listed, _)| *listed == file);
             self.readable.ok_or_else(|| Error::of("the destination does not list the new backup"))?;
             self.show(&catalog);
         }
-        scheduler.backup_stored.notify_one();
+        scheduler.backups_changed.notify_one();
         let (config, now_ms) = (&scheduler.config, scheduler.clock().await?.unix_ms);
         // Nothing is deleted in favour of a backup that has not been checked.
         if self.readable == catalog.backups.last().copied() {
@@ -129,6 +133,11 @@ impl FullBackups<'_> {
         let begun = match handle.backups().source() {
             Some(source) => {
                 let (snapshot, origin) = source.replayable_snapshot().await.map_err(Error::of)?;
+                let point =
+                    Point::of(&origin.clone().header(snapshot.applied().clone())).map_err(Error::of)?;
+                let file = BackupFile { point, time_ms: self.scheduler.clock().await?.unix_ms };
+                self.scheduler.in_progress.send_replace(Some((timeline.to_owned(), file)));
+                self.scheduler.backups_changed.notify_one();
                 handle.backups().begin(snapshot, origin)
             }
             None => handle.begin_backup().await,

@@ -11,12 +11,12 @@ use conf::{ClusterConfig, Consistency};
 use raft::Handle;
 use raft::backup::LogHold;
 use raft::handle::Lead;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::archive::Archive;
-use super::catalog::Catalog;
+use super::catalog::{BackupFile, Catalog};
 use super::status::{Report, Status, archives_log};
 use super::timeline::Timelines;
 use super::{Error, Result, full, log};
@@ -64,8 +64,9 @@ impl Prepared {
             status: Arc::clone(&shared.backups),
             timelines: Timelines::new(shared.handle.clone(), &config),
             missing: AtomicU64::new(0),
+            in_progress: watch::Sender::new(None),
             backup_wanted: Notify::new(),
-            backup_stored: Notify::new(),
+            backups_changed: Notify::new(),
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(full::run(Arc::clone(&scheduler)));
@@ -93,9 +94,12 @@ pub(super) struct Scheduler {
     pub(super) timelines: Timelines,
     /// The last entry that this node's log was found to lack.
     missing: AtomicU64,
+    /// The backup that is being stored, and its timeline.
+    pub(super) in_progress: watch::Sender<Option<(String, BackupFile)>>,
     /// Notified when the archived log cannot be continued without a new backup.
     pub(super) backup_wanted: Notify,
-    pub(super) backup_stored: Notify,
+    /// Notified when a backup has begun or ended.
+    pub(super) backups_changed: Notify,
 }
 
 /// The cluster's time.
@@ -167,7 +171,19 @@ impl Scheduler {
 
     pub(super) fn note_archived(&self, index: u64) {
         self.status.lock().archived_index = index;
+        self.release_log(index);
+    }
+
+    pub(super) fn release_log(&self, index: u64) {
         self.hold.iter().for_each(|hold| hold.release(index));
+    }
+
+    /// Returns when a purge waits for the archive.
+    pub(super) async fn until_purge_waits(&self) {
+        sleep(TICK).await;
+        while !self.hold.as_ref().is_some_and(|hold| hold.delays_purge()) {
+            sleep(TICK).await;
+        }
     }
 
     /// Reports a failure and backs off exponentially, up to about the task's `interval`.

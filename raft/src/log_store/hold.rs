@@ -11,13 +11,20 @@ use crate::types::LogId;
 /// How far the log is archived.
 pub struct LogHold {
     archived: AtomicU64,
+    /// The index of the last purge that was postponed.
+    wanted: AtomicU64,
     max_bytes: u64,
 }
 
 impl LogHold {
     /// Holds a log for up to `max_bytes` beyond its usual size.
     pub fn new(max_bytes: u64) -> Arc<Self> {
-        Arc::new(Self { archived: AtomicU64::new(0), max_bytes })
+        Arc::new(Self { archived: AtomicU64::new(0), wanted: AtomicU64::new(0), max_bytes })
+    }
+
+    /// Whether a purge waits for the archive.
+    pub fn delays_purge(&self) -> bool {
+        self.wanted.load(Ordering::Relaxed) > self.archived.load(Ordering::Relaxed)
     }
 
     /// The entries up to this index are no longer needed.
@@ -40,6 +47,7 @@ impl Postponed {
 
     /// Postpones a purge. The log may grow by half of the free disk space meanwhile, at most.
     pub(super) fn push(&self, upto: LogId, appended: u64, free_disk: u64) {
+        self.hold.wanted.store(upto.index, Ordering::Relaxed);
         self.purges().push_back((upto, appended.saturating_add(self.hold.max_bytes.min(free_disk / 2))));
     }
 
