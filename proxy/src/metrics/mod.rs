@@ -67,6 +67,12 @@ pub fn publish(node: &Handle) {
     let storage = node.adapter().health();
     metrics::gauge!("raft_proxy_storage_up").set(u8::from(storage.ok));
     metrics::gauge!("raft_proxy_storage_bytes").set(storage.bytes as f64);
+    let engine = node.adapter().engine_stats();
+    metrics::counter!("raft_proxy_storage_file_reads_total").absolute(engine.file_reads);
+    metrics::gauge!("raft_proxy_storage_reads_wait").set(u8::from(node.adapter().has_slow_disk()));
+    metrics::gauge!("raft_proxy_storage_write_stalled").set(u8::from(engine.is_write_stalled));
+    metrics::gauge!("raft_proxy_storage_compaction_debt_bytes").set(engine.compaction_debt as f64);
+    metrics::counter!("raft_proxy_storage_full_compactions_total").absolute(engine.full_compactions);
     let activity = node.adapter().listeners().activity();
     metrics::gauge!("raft_proxy_unsaved_changes").set(activity.unsaved() as f64);
     metrics::counter!("raft_proxy_expired_keys_total").absolute(activity.expired());

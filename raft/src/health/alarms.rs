@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 /// A longer detail is truncated, so that all alarms of a node fit into a health message.
 const MAX_DETAIL_CHARS: usize = 500;
@@ -48,10 +50,14 @@ pub(crate) enum Kind {
     ReplicaofStopped,
     DiskFull,
     Parked,
+    CatchingUp,
+    ApplyLag,
+    WritesThrottled,
+    CompactionStall,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -65,6 +71,10 @@ impl Kind {
         Self::ReplicaofStopped,
         Self::DiskFull,
         Self::Parked,
+        Self::CatchingUp,
+        Self::ApplyLag,
+        Self::WritesThrottled,
+        Self::CompactionStall,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -82,6 +92,10 @@ impl Kind {
             Self::ReplicaofStopped => "replicaof-stopped",
             Self::DiskFull => "disk-full",
             Self::Parked => "parked",
+            Self::CatchingUp => "catching-up",
+            Self::ApplyLag => "apply-lag",
+            Self::WritesThrottled => "writes-throttled",
+            Self::CompactionStall => "compaction-stall",
         }
     }
 
@@ -107,6 +121,8 @@ pub(crate) struct Alarms {
     raised: Mutex<BTreeMap<Kind, Alarm>>,
     /// The alarm of a quarantine. It takes precedence over a raised one of its kind.
     held: Mutex<Option<(Kind, Alarm)>>,
+    /// When [`Kind::CatchingUp`] was last updated.
+    progressed: Mutex<Option<Instant>>,
 }
 
 impl Alarms {
@@ -128,6 +144,20 @@ impl Alarms {
         match fault {
             Some(detail) => self.raise(kind, detail),
             None => self.clear(kind),
+        }
+    }
+
+    /// Shows the progress of a snapshot from the leader.
+    pub(crate) fn show_progress(&self, detail: impl fmt::Display) {
+        *self.progressed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        self.raise(Kind::CatchingUp, detail);
+    }
+
+    /// Clears the progress of a transfer that was abandoned at least `age` ago.
+    pub(crate) fn expire_progress(&self, age: Duration) {
+        let mut progressed = self.progressed.lock().unwrap_or_else(PoisonError::into_inner);
+        if progressed.take_if(|at| at.elapsed() >= age).is_some() {
+            self.clear(Kind::CatchingUp);
         }
     }
 

@@ -312,6 +312,21 @@ impl HealthMonitor {
         self.state().links.get(&id).is_some_and(|link| link.measured == link::Measured::Down)
     }
 
+    /// The other members that report a fault of their disk or storage.
+    pub(crate) fn impaired(&self) -> Vec<NodeId> {
+        self.state()
+            .alarms
+            .iter()
+            .filter(|(_, alarms)| alarms::impair_leading(alarms))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Whether recent probes to any member have failed.
+    pub(crate) fn is_any_down(&self) -> bool {
+        self.state().links.values().any(|link| link.measured == link::Measured::Down)
+    }
+
     /// How long a member's reports may be in transit: the last round-trip time, or else the maximum probe timeout.
     pub(crate) fn transit(&self, id: NodeId) -> Duration {
         self.state().links.get(&id).and_then(|link| link.last_round_trip).unwrap_or(MAX_PROBE_TIMEOUT)

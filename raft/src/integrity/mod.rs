@@ -57,6 +57,11 @@ pub(crate) enum Request {
     },
     /// Asks for the member's [`witnesses::Standing`]. Release a5319ab rejects it.
     Standing,
+    /// Tells the leader how long a follower needs to apply its log. Release a5319ab rejects it.
+    Lagging {
+        node: NodeId,
+        needs: Duration,
+    },
 }
 
 /// Sends a request to several members at once. Returns the answers that arrive in time.

@@ -55,6 +55,16 @@ struct Follower {
     heard: Instant,
     /// The index of the snapshot that is being sent to the follower.
     snapshot: Option<u64>,
+    /// A snapshot has been sent or begun, and the follower has not caught up since.
+    is_refilling: bool,
+}
+
+impl Follower {
+    /// The index after which it needs the log, unless it is down or needs a snapshot anyway.
+    fn needs(&self, purged: u64) -> Option<u64> {
+        let is_there = self.snapshot.is_some() || self.heard.elapsed() < FOLLOWER_TIMEOUT;
+        Some(self.snapshot.unwrap_or(self.upto)).filter(|from| is_there && *from >= purged)
+    }
 }
 
 /// Marks a snapshot transfer as in flight until dropped.
@@ -84,6 +94,7 @@ impl Matched {
         self.note(follower, leader, 0);
         if let Some(known) = self.followers().get_mut(&follower) {
             (known.snapshot, known.heard) = (Some(index), heard.unwrap_or(known.heard));
+            known.is_refilling = true;
         }
         SnapshotTransferGuard { matched: self, follower }
     }
@@ -91,11 +102,16 @@ impl Matched {
     /// The lowest index after which a live follower still needs the log. Followers below `purged` are ignored, because
     /// they need a snapshot anyway.
     pub(crate) fn taken_from(&self, purged: u64) -> Option<u64> {
-        let followers = self.followers();
-        let there = followers
-            .values()
-            .filter(|follower| follower.snapshot.is_some() || follower.heard.elapsed() < FOLLOWER_TIMEOUT);
-        there.map(|follower| follower.snapshot.unwrap_or(follower.upto)).filter(|from| *from >= purged).min()
+        self.followers().values().filter_map(|follower| follower.needs(purged)).min()
+    }
+
+    /// Like `taken_from`, for the followers that are refilled and not `impaired`. A refill ends at `unneeded`.
+    pub(crate) fn refilling_from(&self, purged: u64, unneeded: u64, impaired: &[NodeId]) -> Option<u64> {
+        let needs = |(id, follower): (&NodeId, &mut Follower)| {
+            follower.is_refilling &= follower.snapshot.is_some() || follower.upto < unneeded;
+            follower.needs(purged).filter(|_| follower.is_refilling && !impaired.contains(id))
+        };
+        self.followers().iter_mut().filter_map(needs).min()
     }
 
     /// The index up to which a follower's log matches that of the leader with this vote; 0 if nothing is known.
@@ -106,7 +122,7 @@ impl Matched {
     /// Notes that a follower's log matches up to this index.
     pub(crate) fn note(&self, follower: NodeId, leader: Vote, index: u64) {
         let heard = Instant::now();
-        let new = || Follower { leader, upto: index, heard, snapshot: None };
+        let new = || Follower { leader, upto: index, heard, snapshot: None, is_refilling: false };
         let mut followers = self.followers();
         let known = followers.entry(follower).or_insert_with(new);
         if leader > known.leader {
@@ -171,6 +187,11 @@ mod tests {
         assert_eq!(matched.taken_from(40), Some(50));
         matched.note(3, leader, 70);
         assert_eq!(matched.taken_from(40), Some(70));
+        assert_eq!(matched.refilling_from(40, 71, &[3]), None);
+        assert_eq!(
+            [71, 70, 71].map(|unneeded| matched.refilling_from(40, unneeded, &[])),
+            [Some(70), None, None]
+        );
     }
 
     #[test]

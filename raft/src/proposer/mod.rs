@@ -23,6 +23,7 @@ pub(crate) mod limits;
 mod outcome;
 mod pacer;
 mod queue;
+pub(crate) mod throttle;
 mod waiting;
 
 use std::pin::pin;
@@ -128,6 +129,7 @@ pub(crate) struct Proposer<C> {
     /// A retry or a change of route is due.
     changed: Notify,
     closed: AtomicBool,
+    pub(crate) throttle: Arc<throttle::Throttle>,
 }
 
 /// Blocks local proposals while it is held.
@@ -150,6 +152,7 @@ impl<C: Consensus> Proposer<C> {
             forwards_under_way: InFlight::default(),
             changed: Notify::new(),
             closed: AtomicBool::new(false),
+            throttle: Arc::default(),
         })
     }
 
@@ -434,6 +437,9 @@ impl<C: Consensus> Proposer<C> {
         let (commands, tickets) = self.attempt(&mut groups);
         let outcome = self.consensus.submit(&commands, &tickets).await;
         self.entries_under_way.record_latency(bytes, began.elapsed());
+        if let Some(delay) = self.throttle.delay() {
+            sleep(delay).await;
+        }
         self.entries_under_way.end(bytes, self.queue.pending(), Instant::now());
         drop(slot);
         self.queue.wake_dispatcher();

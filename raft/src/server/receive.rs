@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::inbound::{Inbound, OtherHistory};
-use crate::health::alarms::Kind;
+use crate::health::alarms::{Alarms, Kind};
 use crate::host::blocking_io;
 use crate::network::body::Outgoing;
 use crate::network::snapshot::protocol::{
@@ -28,6 +28,8 @@ use crate::types::{LogId, NodeId, SnapshotFile};
 
 /// A partial snapshot is discarded after this long without progress.
 const KEPT_FOR: Duration = Duration::from_secs(600);
+/// Health shows a transfer that has lasted this long.
+const SHOWN_AFTER: Duration = Duration::from_secs(2);
 
 /// Why a snapshot was not received.
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +80,7 @@ struct Partial {
     have: u64,
     /// The offset at which the sender last resumed.
     resumed_at: u64,
+    began: Instant,
     moved: Instant,
 }
 
@@ -125,10 +128,17 @@ impl Receiving {
             // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
             let file = node.incoming_snapshot()?;
-            *partial = Some(Partial { identity, file, have: 0, resumed_at: 0, moved: Instant::now() });
+            *partial = Some(Partial {
+                identity,
+                file,
+                have: 0,
+                resumed_at: 0,
+                began: Instant::now(),
+                moved: Instant::now(),
+            });
         }
         if let Some(partial) = partial.as_mut() {
-            partial.write(head.bytes, rest, &mut body).await?;
+            partial.write(head.bytes, rest, &mut body, node.alarms()).await?;
         }
         if head.bytes == UNKNOWN_LENGTH {
             let current = node.vote();
@@ -163,7 +173,13 @@ fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
 impl Partial {
     /// Writes a request body that belongs to a stream of `expected` bytes. The written data is kept if the transfer
     /// fails or is cancelled.
-    async fn write(&mut self, expected: u64, rest: Bytes, body: &mut Incoming) -> Result<(), ReceiveError> {
+    async fn write(
+        &mut self,
+        expected: u64,
+        rest: Bytes,
+        body: &mut Incoming,
+        alarms: &Alarms,
+    ) -> Result<(), ReceiveError> {
         let path = self.file.path.clone();
         let mut file = blocking_io(move || File::options().write(true).open(path)).await?;
         let (mut next, mut write_back) = (Some(rest), WriteBack::behind(self.have));
@@ -180,6 +196,14 @@ impl Partial {
             file = blocking_io(move || file.write_all_at(&data, offset).map(|()| file)).await?;
             write_back.reached(&file, have);
             (self.have, self.moved) = (have, Instant::now());
+            if self.began.elapsed() >= SHOWN_AFTER {
+                let total = if expected == UNKNOWN_LENGTH {
+                    String::new()
+                } else {
+                    format!(" of {}", expected >> 20)
+                };
+                alarms.show_progress(format_args!("{}{total} MiB of a snapshot have arrived", have >> 20));
+            }
             next = next_chunk(body).await?;
         }
         if expected == UNKNOWN_LENGTH {
@@ -207,10 +231,17 @@ fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgo
         let installed = loop {
             match timeout(KEEP_ALIVE_INTERVAL, &mut install).await {
                 Ok(installed) => break installed,
-                // The installation continues even if the sender has disconnected.
-                Err(_) => drop(signs.try_send(Bytes::from_static(&[BUSY]))),
+                Err(_) => {
+                    node.alarms().show_progress(format_args!(
+                        "a snapshot of {} MiB is being installed",
+                        head.bytes >> 20
+                    ));
+                    // The installation continues even if the sender has disconnected.
+                    drop(signs.try_send(Bytes::from_static(&[BUSY])));
+                }
             }
         };
+        node.alarms().clear(Kind::CatchingUp);
         match installed {
             Ok(response) => {
                 node.alarms().clear(Kind::CatchUpFailed);

@@ -48,6 +48,10 @@ impl Metrics {
         let pending = self.proposer.pending();
         gauge("raft_proxy_proposals_pending", pending.groups as f64);
         gauge("raft_proxy_proposals_pending_bytes", pending.bytes as f64);
+        gauge(
+            "raft_proxy_proposal_delay_seconds",
+            self.proposer.throttle.delay().unwrap_or_default().as_secs_f64(),
+        );
         for kind in Kind::ALL {
             metrics::gauge!("raft_proxy_alarm", "name" => kind.name())
                 .set(u8::from(self.alarms.is_raised(kind)));

@@ -24,6 +24,7 @@
 //! | [`saving`] | takes a snapshot on request |
 //! | [`resignation`] | steps down as leader |
 //! | [`responder`] | answers peers that compare or rebuild their replica |
+//! | [`apply_lag`] | task: measures how far the storage is behind the log |
 //! | [`comparison`] | task: detects diverged data |
 //! | [`coordinator`] | task: runs comparisons of all content |
 //! | [`disk_watch`] | task: decides which writes there is disk space for |
@@ -34,6 +35,7 @@
 
 mod acknowledgements;
 mod announce;
+mod apply_lag;
 pub(crate) mod changes;
 mod cluster_access;
 mod cluster_map;

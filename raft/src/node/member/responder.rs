@@ -1,4 +1,4 @@
-//! Answers peers that compare or rebuild their replica, or prepare a write. A member in quarantine answers none.
+//! Answers peers that compare or rebuild their replica, prepare a write, or lag. A member in quarantine answers none.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use adapter::effect_hash::SCHEME;
 use adapter::{Adapter, CommandBuffer};
 use tokio::sync::Notify;
 
+use super::apply_lag::ApplyLag;
 use super::prefetch;
 use super::replica::Replica;
 use crate::health::alarms::{Alarms, Kind};
@@ -28,6 +29,7 @@ pub(super) struct Responder {
     pub(super) effects: Arc<EffectLog>,
     pub(super) participant: Arc<Participant>,
     pub(super) keeper: SnapshotStore,
+    pub(super) lag: Arc<ApplyLag>,
     pub(super) alarms: Arc<Alarms>,
     /// Has the scrub check the newest snapshot.
     pub(super) suspect_snapshot: Arc<Notify>,
@@ -48,6 +50,10 @@ impl Responder {
                 let is_witness = self.keeper.unconfirmed_copy().is_none();
                 let can_be_source = self.replica.quarantine.can_be_source();
                 Ok(wire::encode(&Standing { is_witness, can_be_source }).into())
+            }
+            Request::Lagging { node, needs } => {
+                self.lag.reported(node, needs);
+                Ok(Vec::new().into())
             }
             Request::Read(reads) => self.read(reads).await,
             Request::Fetch(wanted) => self.snapshot(wanted).await,

@@ -14,6 +14,7 @@ use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::membership::transfer::{Transfer, is_fit};
 use crate::network::message::StatusReport;
+use crate::network::snapshot::protocol;
 use crate::node::fitness::{
     SLOW_WRITE, STALLED_AFTER, Wait, better_connected, quorum_round_trip, writes_faster,
 };
@@ -40,7 +41,7 @@ const RECENT_HEARTBEATS: u32 = 2;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
 
-/// The number of consecutive checks that found the storage unusable.
+/// The number of consecutive checks that found the storage unusable, or stalled.
 #[derive(Default)]
 struct Outage(u32);
 
@@ -71,6 +72,7 @@ pub(super) struct Watchdog {
 impl Watchdog {
     pub(super) async fn run(self) {
         let (mut wait, mut outage, mut are_links_suspect) = (None, Outage::default(), false);
+        let mut stall = Outage::default();
         loop {
             sleep(INTERVAL).await;
             let applied = applied_index(&self.replica.progress.borrow());
@@ -78,6 +80,8 @@ impl Watchdog {
             wait = Wait::next(wait, applied, committed, INTERVAL);
             let storage = self.replica.adapter.health();
             outage.record(storage.ok);
+            self.check_compactions(&mut stall);
+            self.alarms.expire_progress(protocol::STALLED_AFTER);
             // A quarantine has its own alarm, and is not transient.
             let is_quarantined = self.replica.quarantine.is_active();
             self.alarms
@@ -89,6 +93,14 @@ impl Watchdog {
             }
             are_links_suspect = leads && self.check_links(are_links_suspect).await;
         }
+    }
+
+    fn check_compactions(&self, stall: &mut Outage) {
+        let engine = self.replica.adapter.engine_stats();
+        stall.record(!engine.is_write_stalled || self.replica.adapter.is_out_of_space());
+        let detail =
+            || format!("the storage slows writes, with {} MiB to compact", engine.compaction_debt >> 20);
+        self.alarms.set(Kind::CompactionStall, stall.needs_alarm().then(detail));
     }
 
     async fn yield_to_fit(&self, reason: &str) {

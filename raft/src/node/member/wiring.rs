@@ -11,6 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::acknowledgements::Acknowledgements;
 use super::announce::Announcer;
+use super::apply_lag::ApplyLag;
 use super::changes::Changes;
 use super::cluster_map::ClusterMap;
 use super::comparison::Comparison;
@@ -118,7 +119,7 @@ impl Components {
         ));
         let campaign = self.campaign(&replica.leadership, resignation.yielding_flag());
 
-        let (responder, repair) = self.integrity(&replica, &reads, storage);
+        let (responder, repair) = self.integrity(&replica, &reads, &proposer, storage);
         let Self { data, beginning, peers, elections, health, alarms, .. } = self;
         let reporter = Arc::new(Reporter {
             replica: Arc::clone(&replica),
@@ -215,6 +216,7 @@ impl Components {
         &self,
         replica: &Arc<Replica>,
         reads: &Arc<Reads>,
+        proposer: &Arc<Proposer<RaftConsensus>>,
         storage: Arc<Guarded>,
     ) -> (Responder, Arc<Repair>) {
         let participant =
@@ -224,7 +226,15 @@ impl Components {
             keeper: self.keeper.clone(),
             participant: Arc::clone(&participant),
         };
+        let lag = ApplyLag {
+            replica: Arc::clone(replica),
+            health: Arc::clone(&self.health),
+            alarms: Arc::clone(&self.alarms),
+            proposer: Arc::clone(proposer),
+            reports: Mutex::default(),
+        };
         let responder = Responder {
+            lag: Arc::new(lag),
             replica: Arc::clone(replica),
             storage,
             reads: Arc::clone(reads),
@@ -330,7 +340,12 @@ impl Member {
             self.replica.raft.clone(),
             self.replica.log.clone(),
             self.keeper.clone(),
-            matched,
+            retention::Members {
+                followers: matched,
+                health: Arc::clone(&self.health),
+                alarms: Arc::clone(&self.alarms),
+                throttle: Arc::clone(&self.proposer.throttle),
+            },
             self.replica.progress.clone(),
             self.replica.config.clone(),
         );
@@ -448,7 +463,7 @@ impl Member {
             spawn(coordinator.run()),
             spawn(Arc::clone(&self.repair).run()),
         ]);
-        // A simulated disk has no size.
+        // A simulated disk has no size, and a simulated storage reads no files.
         if crate::host::simulated().is_none() {
             let disk = DiskWatch {
                 replica: Arc::clone(&self.replica),
@@ -456,7 +471,7 @@ impl Member {
                 alarms: Arc::clone(&self.alarms),
                 health: Arc::clone(&self.health),
             };
-            self.tasks().push(spawn(disk.run()));
+            self.tasks().extend([spawn(disk.run()), spawn(Arc::clone(&self.responder.lag).run())]);
         }
     }
 }

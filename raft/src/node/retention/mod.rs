@@ -1,11 +1,4 @@
-//! Snapshot and purge policy. The log keeps the entries after the newest snapshot, and earlier ones that followers may
-//! need.
-//!
-//! A returning follower catches up from the log if possible, and otherwise from a snapshot and the log after it, which
-//! can take minutes. If that log were purged meanwhile, the follower would need snapshot after snapshot for as long as
-//! clients write. So a leader retains the log for a follower that is catching up, limited by `raft.follower_log_bytes`
-//! and free disk space. For offline followers it retains `raft.keep_entries` entries, limited by
-//! `raft.snapshot_log_bytes`.
+//! Decides when to take a snapshot. [`purge`] decides which of the entries before it are kept.
 //!
 //! A checkpoint is cheap, so one is made whenever the log has grown by `raft.snapshot_log_bytes`. A full dump also
 //! waits until the log is as large as the last dump, which keeps the cost of dumps proportional to the writes.
@@ -14,20 +7,20 @@
 //! When that takes too much space, the snapshot is *renewed*. A renewal does not purge the log, so offline followers do
 //! not need a snapshot any sooner.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
+mod purge;
+
 use std::time::Duration;
 
 use conf::Live;
 use tokio::sync::watch;
 
-use crate::disk_space::Room;
+pub(super) use self::purge::Members;
+use self::purge::Purger;
 use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
-use crate::network::matched::Matched;
 use crate::state_machine::{Footprint, Progress, SnapshotStore};
 use crate::time::aligned_tick::beat;
-use crate::types::{LogId, Raft};
+use crate::types::Raft;
 
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -63,18 +56,18 @@ pub(super) async fn bound_log(
     raft: Raft,
     log: LogStore,
     keeper: SnapshotStore,
-    followers: Arc<Matched>,
+    members: Members,
     mut progress: watch::Receiver<Progress>,
     config: Live,
 ) {
-    let mut sizes = Sizes::default();
+    let (mut purger, mut compactions) = (Purger::new(members), 0);
     // The newest snapshot, and the newest one that was not a renewal.
     let mut newest = progress.borrow().snapshot;
     let mut horizon = newest;
     let mut asked: Option<Reason> = None;
     loop {
         beat(LOG_CHECK_INTERVAL).await;
-        sizes.note(log.last_log_id().map_or(0, |last| last.index), log.appended_bytes());
+        purger.sizes.note(log.last_log_id().map_or(0, |last| last.index), log.appended_bytes());
         let Progress { applied, snapshot } = *progress.borrow_and_update();
         if snapshot != newest {
             newest = snapshot;
@@ -83,7 +76,7 @@ pub(super) async fn bound_log(
                 log.snapshot_made();
             }
         }
-        if !purge(&raft, &log, &followers, horizon, &mut sizes, &config.load().raft).await {
+        if !purger.purge(&raft, &log, horizon, &config.load().raft).await {
             return;
         }
         if asked.is_some() && applied > snapshot {
@@ -95,12 +88,24 @@ pub(super) async fn bound_log(
             continue;
         }
         let (measured, disk) = (keeper.clone(), log.clone());
-        let measuring = spawn_blocking(move || (measured.footprint(), disk.free_disk_bytes()));
-        let Ok((footprint, free_disk)) = measuring.await else { return };
-        let covered = snapshot.and_then(|snapshot| sizes.at(snapshot.index));
+        let measuring = spawn_blocking(move || {
+            (
+                measured.shared.adapter.engine_stats().full_compactions,
+                measured.footprint(),
+                disk.free_disk_bytes(),
+            )
+        });
+        let Ok((compacted, footprint, free_disk)) = measuring.await else { return };
+        purger.data_bytes = footprint.newest.bytes;
+        let covered = snapshot.and_then(|snapshot| purger.sizes.at(snapshot.index));
         log.space().next_dump.note_snapshot(footprint, covered.unwrap_or(0));
         let (log_bytes, least) = (log.log_bytes(), config.load().raft.snapshot_log_bytes);
-        let Some(reason) = due(log_bytes, least, footprint, free_disk) else { continue };
+        // A compaction of all files frees nothing while the checkpoint has them.
+        let is_obsolete = std::mem::replace(&mut compactions, compacted) != compacted
+            && footprint.next_is_checkpoint
+            && footprint.newest.exclusive > MIN_PINNED_BYTES;
+        let reason = due(log_bytes, least, footprint, free_disk).or(is_obsolete.then_some(Reason::Renewal));
+        let Some(reason) = reason else { continue };
         match reason {
             Reason::Log if applied > snapshot => {
                 tracing::info!(log_bytes, "the log has grown: taking a snapshot")
@@ -128,109 +133,12 @@ pub(super) async fn bound_log(
     }
 }
 
-/// Purges the entries that are no longer needed. Returns false if Raft has stopped.
-async fn purge(
-    raft: &Raft,
-    log: &LogStore,
-    followers: &Matched,
-    horizon: Option<LogId>,
-    sizes: &mut Sizes,
-    config: &conf::Raft,
-) -> bool {
-    let (snapshot, purged) = {
-        let metrics = raft.data_metrics();
-        let metrics = metrics.borrow();
-        let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
-        (index(metrics.snapshot).min(index(horizon)), index(metrics.purged))
-    };
-    sizes.forget(purged);
-    let mut upto =
-        if log.space().room() == Room::Enough { unneeded(snapshot, sizes, config) } else { snapshot };
-    if let Some(taken) = followers.taken_from(purged).filter(|taken| *taken < upto) {
-        let log = log.clone();
-        let free = spawn_blocking(move || log.free_disk_bytes()).await.unwrap_or(0);
-        upto = upto.min(held(taken, config.follower_log_bytes.min(free), sizes));
-    }
-    upto <= purged || raft.trigger().purge_log(upto).await.is_ok()
-}
-
-/// The index up to which the log can be purged if no follower is catching up.
-fn unneeded(snapshot: u64, sizes: &Sizes, config: &conf::Raft) -> u64 {
-    let kept = sizes.before(snapshot, config.snapshot_log_bytes);
-    snapshot.saturating_sub(config.keep_entries).max(kept)
-}
-
-/// The index after which the log is retained for a follower at index `taken`, within a budget of `room` bytes.
-fn held(taken: u64, room: u64, sizes: &Sizes) -> u64 {
-    taken.max(sizes.before(u64::MAX, room))
-}
-
-/// Samples of the last log index and the total bytes appended by then, in ascending order.
-#[derive(Default)]
-struct Sizes(VecDeque<(u64, u64)>);
-
-impl Sizes {
-    /// The minimum log growth between two samples.
-    const APART: u64 = 1 << 20;
-
-    /// Records the last log index and the total bytes appended since startup.
-    fn note(&mut self, last: u64, bytes: u64) {
-        // The log may have been truncated.
-        while self.0.back().is_some_and(|(index, _)| *index > last) {
-            self.0.pop_back();
-        }
-        if self.0.back().is_none_or(|(_, before)| bytes >= before + Self::APART) {
-            self.0.push_back((last, bytes));
-        }
-    }
-
-    /// The bytes that were appended up to the last sample at or before `end`.
-    fn at(&self, end: u64) -> Option<u64> {
-        let behind = self.0.partition_point(|(index, _)| *index <= end);
-        behind.checked_sub(1).map(|at| self.0[at].1)
-    }
-
-    /// The last sampled index that is at least `bytes` before `end`; 0 if there is none.
-    fn before(&self, end: u64, bytes: u64) -> u64 {
-        let Some(at_end) = self.at(end) else { return 0 };
-        let found = self.0.partition_point(|(_, size)| size + bytes <= at_end);
-        found.checked_sub(1).map_or(0, |at| self.0[at].0)
-    }
-
-    /// Drops the samples of purged entries, except the newest.
-    fn forget(&mut self, purged: u64) {
-        while self.0.get(1).is_some_and(|(index, _)| *index <= purged) {
-            self.0.pop_front();
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::state_machine::files::Usage;
 
     const MB: u64 = 1 << 20;
-
-    /// A log of 1,000 entries of one MiB each.
-    fn sizes() -> Sizes {
-        let mut sizes = Sizes::default();
-        for index in 0..=1000 {
-            sizes.note(index, index * MB);
-        }
-        sizes
-    }
-
-    fn config(keep_entries: u64) -> conf::Raft {
-        conf::Raft { snapshot_log_bytes: 100 * MB, keep_entries, ..conf::Raft::default() }
-    }
-
-    #[test]
-    fn retention_for_offline_followers_is_limited_by_entries_and_bytes() {
-        assert_eq!(unneeded(900, &sizes(), &config(30)), 870);
-        assert_eq!(unneeded(900, &sizes(), &config(20_000)), 800);
-        assert_eq!(unneeded(0, &Sizes::default(), &config(30)), 0);
-    }
 
     fn footprint(bytes: u64, exclusive: u64, next_is_checkpoint: bool) -> Footprint {
         Footprint { newest: Usage { bytes: bytes * MB, exclusive: exclusive * MB }, next_is_checkpoint }
@@ -259,23 +167,6 @@ mod tests {
     }
 
     #[test]
-    fn retention_for_a_catching_up_follower_is_limited_by_bytes() {
-        assert_eq!(held(600, 500 * MB, &sizes()), 600);
-        assert_eq!(held(600, 300 * MB, &sizes()), 700);
-        assert_eq!(held(600, 0, &sizes()), 1000);
-    }
-
-    #[test]
-    fn truncation_replaces_the_size_samples() {
-        let mut sizes = sizes();
-        sizes.note(500, 1000 * MB);
-        sizes.note(510, 1100 * MB);
-        assert_eq!(sizes.before(510, 50 * MB), 500);
-        sizes.forget(505);
-        assert_eq!(sizes.before(510, 200 * MB), 0);
-    }
-
-    #[test]
     fn pinned_bytes_around_each_renewal_limit() {
         let large = 2 * MIN_PINNED_BYTES;
         for (limit, log_limit, bytes) in
@@ -286,16 +177,6 @@ mod tests {
                 due(0, log_limit, footprint, u64::MAX)
             };
             assert_eq!([limit - 1, limit, limit + 1].map(reason), [None, None, Some(Reason::Renewal)]);
-        }
-    }
-
-    #[test]
-    fn log_growth_around_the_sampling_distance() {
-        for growth in Sizes::APART - 1..=Sizes::APART + 1 {
-            let mut sizes = Sizes::default();
-            sizes.note(1, 0);
-            sizes.note(2, growth);
-            assert_eq!(sizes.before(2, 1), u64::from(growth >= Sizes::APART));
         }
     }
 }
