@@ -216,7 +216,8 @@ fn write_configs(
         let node = node_dir(dir, id);
         private::make_directory(&node)?;
         let text = format!(
-            "[node]\nid = {id}\ndata_dir = {:?}\n\n[listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
+            "[node]\nid = {id}\ndata_dir = {:?}\ncache_memory = \"512MiB\"\n\n\
+             [listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
              http = \"127.0.0.1:{console}\"\nfailure_replies = \"retryable\"\n\n\
              [metrics]\nhistory_interval = \"1s\"\n\n\
              [cluster]\nsecret = {secret:?}\nmembers = [{}]\n\n[storage]\nkind = {backend:?}\n{}",

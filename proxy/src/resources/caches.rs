@@ -16,6 +16,8 @@ const RESERVE: u64 = 160 * MIB;
 const CACHE_PERCENT: u64 = 70;
 /// Below this budget, transparent huge pages take too large a part of it.
 const HUGE_PAGES_FROM: u64 = 2048 * MIB;
+/// Up to this much memory, the default caches leave no more than the largest command needs.
+const RAISED_FROM: u64 = 2048 * MIB;
 
 /// The options that share the budget.
 fn parts(config: &mut ClusterConfig) -> [(&'static str, &mut usize); 5] {
@@ -46,7 +48,7 @@ fn for_caches(budget: u64) -> u64 {
 /// The configuration with each cache and buffer at its share of the budget. `available` is the memory that the process
 /// may use, or 0 if that is unknown.
 ///
-/// An explicit budget scales all options in proportion. The automatic one only lowers those that are not set.
+/// An explicit budget scales all options in proportion. The automatic one changes only those that are not set.
 pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
     let mut config = loaded.config.clone();
     let Some(budget) = config.node.cache_memory.bytes(available) else { return config };
@@ -59,7 +61,26 @@ pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
             *part = ((*part as u128 * u128::from(granted) / u128::from(asked)) as usize).max(MIN_CACHE_BYTES);
         }
     }
+    if is_automatic {
+        raise(&mut config, loaded, available.saturating_sub(RAISED_FROM));
+    }
     config
+}
+
+/// Raises the storage's options that are not set to their shares of the `spare` memory. The rest is left to the page
+/// cache, which holds compressed blocks, and to a storage server.
+fn raise(config: &mut ClusterConfig, loaded: &Loaded, spare: u64) {
+    let spare = if adapter::location(config) == Location::External { spare / 4 } else { spare };
+    for (name, part) in parts(config).into_iter().filter(|(name, _)| *loaded.origin(name) == Origin::Default)
+    {
+        let share = match name {
+            "storage.block_cache_bytes" => (spare / 4).min(1 << 40),
+            "storage.record_cache_bytes" => (spare / 256).min(1024 * MIB),
+            "storage.write_buffer_bytes" => (spare / 512).min(256 * MIB),
+            _ => 0,
+        };
+        *part = (*part).max((share / MIB * MIB) as usize);
+    }
 }
 
 /// Copies the effective cache sizes into a changed configuration. They change only at a restart.
@@ -114,13 +135,23 @@ mod tests {
     }
 
     #[test]
-    fn the_default_budget_follows_the_memory_limit_and_never_enlarges_a_cache() {
+    fn the_default_budget_follows_the_memory_limit() {
         for kind in ["embedded", "kiwi"] {
             assert_eq!(total_mib(&divided(&[("storage.kind", kind)], 512)), 103, "{kind}");
         }
-        for available in [0, 2048, 1 << 20] {
+        for available in [0, 2048, 3072] {
             assert_eq!(sizes(divided(&[], available)), sizes(ClusterConfig::default()), "{available}");
         }
+    }
+
+    #[test]
+    fn the_default_budget_enlarges_the_storage_caches_on_a_large_machine() {
+        let mib = |settings: &[_], available| sizes(divided(settings, available)).map(|size| size >> 20);
+        assert_eq!(mib(&[], 3076)[2], 257);
+        assert_eq!(mib(&[], 66 << 10)[2..], [16_384, 256, 128]);
+        assert_eq!(mib(&[], 1 << 20)[3..], [1024, 256]);
+        assert_eq!(mib(&[("storage.kind", "kiwi")], 66 << 10)[2], 4096);
+        assert_eq!(mib(&[("storage.block_cache_bytes", "256MiB")], 66 << 10)[2], 256);
     }
 
     #[test]

@@ -86,6 +86,7 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
     });
     assert_eq!(get(&mut connection, "limits.max_clients"), "50");
 
+    let cache_bytes = get(&mut connection, "storage.block_cache_bytes");
     let text = "[limits]\nmax_clients = 60\n[storage]\nblock_cache_bytes = \"10MiB\"\n";
     // A flag overrides the file on a reload too.
     fs::write(&path, format!("{text}[node]\nid = 9\n")).unwrap();
@@ -97,7 +98,7 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
     assert_eq!(restart.len(), 1, "{log}");
     assert!(restart[0].contains("storage.block_cache_bytes"), "{log}");
     assert!(!restart[0].contains("node.id"), "{log}");
-    assert_eq!(get(&mut connection, "storage.block_cache_bytes"), "256MiB");
+    assert_eq!(get(&mut connection, "storage.block_cache_bytes"), cache_bytes);
 
     fs::remove_file(&path).unwrap();
     cluster.signal(0, Signal::SIGHUP);

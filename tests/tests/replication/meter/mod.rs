@@ -31,6 +31,9 @@ fn assert_has(reply: &str, text: &str) {
     assert!(reply.contains(text), "{reply:.300}");
 }
 
+/// The caches of a node with 2 GiB, whatever this machine has.
+const CACHES: [(&str, &str); 1] = [("node.cache_memory", "0")];
+
 /// The most memory that any node has had, in MiB.
 fn peak_mib(cluster: &Cluster) -> u64 {
     let peak = |index| process::memory(cluster.pid(index), "VmHWM").expect("the node runs");
@@ -39,7 +42,7 @@ fn peak_mib(cluster: &Cluster) -> u64 {
 
 #[test]
 fn deeply_nested_wrappers_are_an_error() {
-    let cluster = Cluster::start_shipped(&engine::all(), &[]);
+    let cluster = Cluster::start_shipped(&engine::all(), &CACHES);
     let mut client = connect(&cluster, 0);
     for word in ["RAFT.IF", "RAFT.ONCE", "RAFT.READ", "raft.as", "raft.by", "raft.script"] {
         let script = format!("local t={{}} for i=1,7900 do t[i]='{word}' end return redis.pcall(unpack(t))");
@@ -55,7 +58,7 @@ fn deeply_nested_wrappers_are_an_error() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn with_default_limits_amplifying_commands_are_refused_also_on_replay() {
-    let mut cluster = Cluster::start_shipped(&engine::all(), &[]);
+    let mut cluster = Cluster::start_shipped(&engine::all(), &CACHES);
     let mut client = connect(&cluster, 0);
     call(&mut client, &["SET", "v1", &"v".repeat(MIB)]);
     client.ask(&format!("RPUSH l {}", "1 ".repeat(3000)));
@@ -77,7 +80,7 @@ fn with_default_limits_amplifying_commands_are_refused_also_on_replay() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn many_items_fit_into_a_large_bloom_filter_within_the_default_limits() {
-    let cluster = Cluster::start_shipped(&engine::all(), &[]);
+    let cluster = Cluster::start_shipped(&engine::all(), &CACHES);
     let mut client = connect(&cluster, cluster.leader());
     client.check(&[("BF.RESERVE f 0.01 250000000", "+OK")]);
     let items: Vec<String> = (0..300_000).map(|item| item.to_string()).collect();
@@ -90,7 +93,7 @@ fn many_items_fit_into_a_large_bloom_filter_within_the_default_limits() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn pipelined_scripts_share_no_limit_and_run_once_in_order() {
-    let cluster = Cluster::start_shipped(&engine::all(), &[]);
+    let cluster = Cluster::start_shipped(&engine::all(), &CACHES);
     let mut client = connect(&cluster, (cluster.leader() + 1) % cluster.nodes.len());
     call(&mut client, &["SET", "large", &"v".repeat(8 * MIB)]);
     let script = b"redis.call('DECR','a') redis.call('GET','large') return redis.call('INCR','b')";
@@ -102,7 +105,7 @@ fn pipelined_scripts_share_no_limit_and_run_once_in_order() {
 
 #[test]
 fn deferred_commands_and_transactions_run_once_and_in_order() {
-    let cluster = Cluster::start_shipped(&engine::all(), &[]);
+    let cluster = Cluster::start_shipped(&engine::all(), &CACHES);
     let (mut client, mut other) = (connect(&cluster, 0), connect(&cluster, cluster.nodes.len() - 1));
     let applied = || cluster.status(cluster.leader()).unwrap().applied;
     let before = applied();
@@ -125,7 +128,7 @@ fn deferred_commands_and_transactions_run_once_and_in_order() {
 #[ignore = "make test-all: slow"]
 fn a_follower_applies_each_entry_once_when_its_storage_splits_a_run() {
     engine::on_each(|engine| {
-        let mut cluster = Cluster::start_shipped(&[engine; 3], &[]);
+        let mut cluster = Cluster::start_shipped(&[engine; 3], &CACHES);
         let (leader, follower) = (cluster.leader(), (cluster.leader() + 1) % 3);
         let mut client = connect(&cluster, leader);
         cluster.kill(follower);
