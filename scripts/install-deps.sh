@@ -3,7 +3,7 @@
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
 #   install-deps.sh test     also redis-server, redis-cli and cargo-nextest
-#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, Sidekiq, Predis,
+#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, twemproxy, Sidekiq, Predis,
 #                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 #   install-deps.sh install, dist, dist-test    what the make target of that name needs, apart from the build
@@ -64,6 +64,7 @@ case $what in
         need_command node nodejs
         need_command npm npm
         [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
+        [ -x /usr/sbin/nutcracker ] || packages+=(nutcracker)
         ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)
         ruby -e 'gem "redis"' 2>/dev/null || packages+=(ruby-redis)
         php -r 'require "Predis/Autoloader.php";' >/dev/null 2>&1 || packages+=(php-cli php-predis)

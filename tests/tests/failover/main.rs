@@ -9,6 +9,7 @@ mod matrix;
 mod minority;
 mod routing;
 mod sentinel;
+mod sharding;
 
 /// A number of repetitions, which `make failover` raises through the environment.
 fn rounds(variable: &str, default: usize) -> usize {

@@ -2,7 +2,7 @@
 //! table of `docs/clients.md`. `ONLY_FAULTS=Kill,Pause` selects columns.
 
 mod application;
-mod site;
+pub(crate) mod site;
 
 use std::collections::BTreeSet;
 

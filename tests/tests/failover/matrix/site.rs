@@ -155,7 +155,7 @@ impl Site {
 }
 
 /// Starts HAProxy with the example configuration and the cluster's addresses.
-fn haproxy(cluster: &Cluster, nodes: &[String], address: &str) -> Parent {
+pub(crate) fn haproxy(cluster: &Cluster, nodes: &[String], address: &str) -> Parent {
     let mut config = include_str!("../../../../examples/three-nodes/haproxy.cfg").to_owned();
     let mut replace = |example: &str, actual: &str| {
         assert!(config.contains(example), "the example has no {example}");
