@@ -325,11 +325,14 @@ fuzz: deps-build
 	    || exit 1; \
 	done
 
+KVROCKS ?= $(HOME)/.cache/kiwi-raft/kvrocks
 # Without BENCH, the engine's targets and then the comparison with other systems.
 bench: export RAFT_PROXY_BIN ?= $(OPTIMIZED)
 bench: export ROCKSDB ?= auto
 bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
+bench: export KVROCKS_BIN ?= $(KVROCKS)/bin/kvrocks
 bench: build-dist deps-bench node servers
+	@[ -x $(KVROCKS_BIN) ] || scripts/conda-install $(KVROCKS) kvrocks
 	$(CARGO) build --release --locked --workspace --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
 	$(CARGO_TARGET_DIR)/release/bench $(BENCH)

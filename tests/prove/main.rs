@@ -31,6 +31,9 @@ struct Arguments {
     /// The kinds of faults; without it, all of them
     #[arg(long, value_delimiter = ',')]
     kinds: Vec<Kind>,
+    /// Give every node small caches, and add 1 ms to its random reads of table files
+    #[arg(long)]
+    cold_disk: bool,
     /// The first round
     #[arg(long, default_value_t = 0)]
     first_round: usize,
@@ -114,6 +117,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
         nodes: usize::from(arguments.nodes),
         seed,
         kinds,
+        is_cold: arguments.cold_disk,
         clients: Clients::default(),
         recovery: Duration::from_secs_f64(arguments.recovery),
         progress: Some(Duration::from_secs_f64(arguments.progress)),
@@ -125,10 +129,11 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
 fn replay(options: &Options) -> String {
     let kinds: Vec<&str> = options.kinds.iter().map(|kind| kind.name()).collect();
     format!(
-        "--seed {} --engine {} --nodes {} --kinds {}",
+        "--seed {} --engine {} --nodes {} --kinds {}{}",
         options.seed,
         options.engine,
         options.nodes,
-        kinds.join(",")
+        kinds.join(","),
+        if options.is_cold { " --cold-disk" } else { "" }
     )
 }

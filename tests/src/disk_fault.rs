@@ -1,4 +1,4 @@
-//! Disks that are full, stalled, slow or unreadable for some files of one process: `disk_fault_shim.c`, preloaded.
+//! Disks that are full, stalled, slow, cold or unreadable for some files of one process: `disk_fault_shim.c`, preloaded.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -9,9 +9,23 @@ use crate::cluster::Cluster;
 use crate::shim;
 
 /// The size of the shim's control block.
-const CONTROL_BYTES: usize = 280;
+const CONTROL_BYTES: usize = 304;
 /// Where it names the bad block.
 const BAD_BLOCK_AT: u64 = 256;
+/// Where it has the latency of a cold read, followed by the two counts of [`ColdReads`].
+const COLD_AT: u64 = 280;
+
+/// The latency of a cloud disk.
+pub const CLOUD_LATENCY: Duration = Duration::from_millis(1);
+
+/// The reads that a cold disk has delayed.
+#[derive(Clone, Copy, Debug)]
+pub struct ColdReads {
+    /// How many.
+    pub count: u64,
+    /// The average number in flight when one began, itself included.
+    pub in_flight: f64,
+}
 
 /// What happens to the affected files.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +53,7 @@ impl Disk {
     /// A healthy disk, controlled through this file.
     pub fn new(path: PathBuf) -> Self {
         fs::write(&path, [0; CONTROL_BYTES]).unwrap();
-        Self { control: File::options().write(true).open(&path).unwrap(), path }
+        Self { control: File::options().read(true).write(true).open(&path).unwrap(), path }
     }
 
     /// The variable that gives this disk to a process that preloads the shim.
@@ -82,6 +96,20 @@ impl Disk {
         self.control.write_all_at(block.as_flattened(), BAD_BLOCK_AT).unwrap();
         self.control.write_all_at(&4_u32.to_ne_bytes(), 0).unwrap();
         file
+    }
+
+    /// Delays each random read of a table file, independently of other faults. Zero ends that.
+    pub fn set_read_latency(&self, latency: Duration) {
+        self.control.write_all_at(&(latency.as_micros() as u64).to_ne_bytes(), COLD_AT).unwrap();
+    }
+
+    /// The delayed reads since the last call.
+    pub fn take_cold_reads(&self) -> ColdReads {
+        let mut counts = [[0; 8]; 2];
+        self.control.read_exact_at(counts.as_flattened_mut(), COLD_AT + 8).unwrap();
+        self.control.write_all_at(&[0; 16], COLD_AT + 8).unwrap();
+        let [count, overlap] = counts.map(u64::from_ne_bytes);
+        ColdReads { count, in_flight: overlap as f64 / count.max(1) as f64 }
     }
 
     /// Ends the fault.

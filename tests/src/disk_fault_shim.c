@@ -1,5 +1,5 @@
 /* Disk faults for some files of one process. Preloaded, it maps the file that DISK_FAULT_FILE names, which says what
- * happens to the files whose path contains a pattern, and which block is unreadable. */
+ * happens to the files whose path contains a pattern, which block is unreadable, and whether table files are cold. */
 #define _GNU_SOURCE
 #undef _FORTIFY_SOURCE
 #include <dlfcn.h>
@@ -20,31 +20,63 @@ static volatile struct {
     uint32_t microseconds;
     char pattern[248];
     uint64_t device, inode, offset;
+    uint64_t cold_microseconds;
+    /* The delayed reads, and the sum of the reads that were in flight when each began. */
+    uint64_t cold_reads, cold_overlap;
 } *control;
 
 __attribute__((constructor)) static void prepare(void)
 {
     const char *path = getenv("DISK_FAULT_FILE");
-    int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    int file = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (file < 0)
         return;
-    void *mapped = mmap(NULL, sizeof *control, PROT_READ, MAP_SHARED, file, 0);
+    void *mapped = mmap(NULL, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (mapped != MAP_FAILED)
         control = mapped;
     close(file);
 }
 
-static int is_affected(int file)
+static int path_contains(int file, const char *pattern)
 {
-    if (!control || control->fault == NONE)
-        return 0;
     char link[32], path[4096];
     snprintf(link, sizeof link, "/proc/self/fd/%d", file);
     ssize_t length = readlink(link, path, sizeof path - 1);
     if (length < 0)
         return 0;
     path[length] = 0;
-    return strstr(path, (const char *)control->pattern) != NULL;
+    return strstr(path, pattern) != NULL;
+}
+
+static int is_affected(int file)
+{
+    return control && control->fault != NONE && path_contains(file, (const char *)control->pattern);
+}
+
+/* Delays a read of a table file, unless it continues or repeats one of this thread's last reads. */
+static void seek(int file, size_t count, off64_t at)
+{
+    enum { STREAMS = 16 };
+    static __thread struct { int file; off64_t start, end; } streams[STREAMS];
+    static __thread unsigned oldest;
+    static uint64_t in_flight;
+    if (!control || !control->cold_microseconds)
+        return;
+    unsigned found = 0;
+    while (found < STREAMS && (streams[found].file != file || at < streams[found].start || at > streams[found].end))
+        found++;
+    if (found == STREAMS) {
+        if (!path_contains(file, ".sst"))
+            return;
+        __sync_fetch_and_add(&control->cold_reads, 1);
+        __sync_fetch_and_add(&control->cold_overlap, __sync_add_and_fetch(&in_flight, 1));
+        usleep(control->cold_microseconds);
+        __sync_fetch_and_sub(&in_flight, 1);
+        found = oldest++ % STREAMS;
+    }
+    streams[found].file = file;
+    streams[found].start = at;
+    streams[found].end = at + count;
 }
 
 /* Waits as the fault demands, and returns whether the call fails. */
@@ -86,7 +118,7 @@ static int is_unreadable(int file, size_t count, off64_t at)
         return (failure) ? -1 : next arguments;            \
     }
 #define WRITE fails(file, 1)
-#define READ fails(file, 0) || is_unreadable(file, count, at)
+#define READ seek(file, count, at), fails(file, 0) || is_unreadable(file, count, at)
 
 WRAP(ssize_t, write, WRITE, (int file, const void *bytes, size_t count), (file, bytes, count))
 WRAP(ssize_t, pwrite, WRITE, (int file, const void *bytes, size_t count, off_t at), (file, bytes, count, at))

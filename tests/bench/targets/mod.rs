@@ -4,6 +4,7 @@
 mod bloom;
 mod bullmq;
 mod churn;
+mod cold;
 mod kiwi;
 mod large;
 mod latency;
@@ -49,6 +50,8 @@ enum Part {
     Bullmq,
     /// Disk, memory and latency with more data than memory.
     Large,
+    /// Rates beside the Kvrocks of KVROCKS_BIN, and pauses, with data that is only on a slow disk.
+    Cold,
     /// The longest wait of a SET during a very large write or COPY.
     Stalls,
     /// Three sidecars relative to a bare Kiwi at its peak rate, and to the embedded engine.
@@ -178,6 +181,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Large) {
         large::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Cold) {
+        cold::measure(&plan, &mut table);
     }
     if is_selected(Part::Bloom) {
         bloom::measure(&plan, &mut table);

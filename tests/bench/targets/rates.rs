@@ -68,6 +68,11 @@ pub(super) struct Row {
 }
 
 impl Row {
+    /// An unpipelined row for [`sample`], on data that the caller provides.
+    pub(super) const fn of_text(name: &'static str, text: &'static str) -> Self {
+        Self { name, pipeline: 1, request: Request::Text(text), ..NEW_KEYS }
+    }
+
     const fn cpu(self, target: f64) -> Self {
         Self { cpu_target: Some(target), ..self }
     }
@@ -323,6 +328,7 @@ impl<'a> Client<'a> {
         self.text.clear();
         template::substitute(text, &mut self.text, |name| match name {
             "r" => FIRST + index,
+            "other" => FIRST + self.keys.next() % ELEMENTS,
             "any" => any,
             "index" => index,
             "index+9" => index + 9,

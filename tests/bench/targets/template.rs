@@ -10,7 +10,7 @@ use std::ops::Range;
 pub(super) const FIRST: u64 = 100_000_000;
 
 /// Replaces the variables of a template.
-pub(super) fn substitute(template: &str, out: &mut String, value_of: impl Fn(&str) -> u64) {
+pub(super) fn substitute(template: &str, out: &mut String, mut value_of: impl FnMut(&str) -> u64) {
     let mut rest = template;
     while let Some((text, tail)) = rest.split_once('{') {
         let (name, tail) = tail.split_once('}').expect("a variable ends with a brace");

@@ -100,6 +100,7 @@ pub struct Deployment {
     pub engine: Engine,
     /// The clients of the current round, which are notified of membership changes.
     pub clients: Option<Arc<Shared>>,
+    is_cold: bool,
     founders: usize,
     next_id: u64,
 }
@@ -113,8 +114,15 @@ impl Deployment {
         let disk_size = if engine == Engine::Kiwi { KIWI_DISK_SIZE } else { DISK_SIZE };
         let slots = (0..count).map(|index| Slot::new(index, network.as_ref(), ground, dir, disk_size));
         let slots = slots.collect::<Result<Vec<_>>>()?;
-        let mut deployment =
-            Self { slots, network, engine, clients: None, founders: nodes, next_id: nodes as u64 + 1 };
+        let mut deployment = Self {
+            slots,
+            network,
+            engine,
+            clients: None,
+            is_cold: ground.is_cold,
+            founders: nodes,
+            next_id: nodes as u64 + 1,
+        };
         for slot in 0..nodes {
             deployment.slots[slot].node = Some(Node::new(slot as u64 + 1, true));
             deployment.launch(slot)?;
@@ -242,6 +250,9 @@ impl Deployment {
             .env("RAFT_PROXY_CLUSTER_SECRET", SECRET)
             .env("RAFT_PROXY_LISTEN_PASSWORD", SECRET)
             .envs(&place.environment);
+        if self.is_cold {
+            serve.set_all(&super::ballast::SETTINGS);
+        }
         if node.founder {
             let members: Vec<String> = (0..self.founders)
                 .map(|slot| format!("{}={}", slot + 1, self.slots[slot].raft_address()))
@@ -398,6 +409,9 @@ impl Slot {
             clock.map_or((Vec::new(), None), |(environment, clock)| (environment.into(), Some(clock)));
         let disk_faults = ground.disk_shim.as_ref().map(|library| {
             let faults = disk_fault::Disk::new(dir.join(format!("disk-fault{}", index + 1)));
+            if ground.is_cold {
+                faults.set_read_latency(disk_fault::CLOUD_LATENCY);
+            }
             for (_, libraries) in environment.iter_mut().filter(|(name, _)| name == "LD_PRELOAD") {
                 *libraries = format!("{libraries}:{}", library.display());
             }

@@ -22,6 +22,8 @@ pub struct HostCapabilities {
     pub clocks: Option<ClockShim>,
     /// The library that makes disks slow, stalled or full.
     pub disk_shim: Option<PathBuf>,
+    /// Whether the nodes are to get small caches, and disks with slow reads.
+    pub is_cold: bool,
     /// The unavailable facilities, each with the reason.
     pub missing: Vec<String>,
 }
@@ -54,7 +56,7 @@ impl HostCapabilities {
         if !missing.is_empty() && std::env::var_os("CI").is_some() {
             return Err(Failure::Machine(format!("needed where CI is set: {}", missing.join("; "))));
         }
-        Ok(Self { network, disks, clocks, disk_shim, missing })
+        Ok(Self { network, disks, clocks, disk_shim, is_cold: false, missing })
     }
 }
 

@@ -18,6 +18,7 @@
 //! | [`deployment`] | the nodes, each in its own network namespace |
 //! | [`runner`] | the rounds, from startup to the verdict |
 
+mod ballast;
 pub mod client;
 pub mod deployment;
 pub mod ground;

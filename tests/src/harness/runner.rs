@@ -21,7 +21,7 @@ use super::plan::{Kind, Plan, Round};
 use super::record::Record;
 use super::symptom::Symptom;
 use super::workload::{Clients, Histories, Load, collections as collection_clients};
-use super::{nemesis, progress};
+use super::{ballast, nemesis, progress};
 use crate::differential::resp::Frame;
 use crate::engine::Engine;
 
@@ -49,6 +49,8 @@ pub struct Options {
     pub seed: u64,
     /// The kinds of faults; those that are not possible here are left out.
     pub kinds: Vec<Kind>,
+    /// Whether all rounds run on cold disks.
+    pub is_cold: bool,
     /// The clients.
     pub clients: Clients,
     /// Every node must serve writes and reads within this time after the last fault heals.
@@ -105,7 +107,7 @@ impl Run {
         let mut record = Record::new(&options.dir)?;
         let dir = options.dir.join("nodes");
         std::fs::create_dir_all(&dir)?;
-        let ground = HostCapabilities::explore(&dir)?;
+        let ground = HostCapabilities { is_cold: options.is_cold, ..HostCapabilities::explore(&dir)? };
         options.kinds.retain(|kind| ground.allows(*kind, options.engine));
         if options.kinds.is_empty() {
             return Err(Failure::Machine("none of the faults is possible here".to_owned()));
@@ -149,7 +151,7 @@ impl Run {
         self.deployment.clients = Some(Arc::clone(&shared));
         self.deployment.tell_clients();
         let load = Load::start(&shared, self.options.clients);
-        let struck = self.strike(round);
+        let struck = if self.options.is_cold { self.strike_cold(round) } else { self.strike(round) };
         let mut histories = load.finish()?;
         self.deployment.clients = None;
         // Save the histories before propagating any error, because failures are when they are needed.
@@ -162,6 +164,18 @@ impl Run {
         check(&histories, &held)?;
         self.deployment.operate("FLUSHALL", None)?;
         Ok((evidence, recovered, counts))
+    }
+
+    /// Like `strike`, beside writes that displace the cached data.
+    fn strike_cold(&mut self, round: &Round) -> Result<(Vec<String>, Duration)> {
+        let nodes = self.deployment.members().into_iter().map(|slot| self.deployment.slots[slot].address());
+        let (mut evidence, recovered) = ballast::beside(&Vec::from_iter(nodes), || self.strike(round))?;
+        let disks =
+            self.deployment.slots.iter().map(|slot| Some(slot.disk_faults.as_ref()?.take_cold_reads().count));
+        let reads =
+            disks.sum::<Option<u64>>().ok_or_else(|| Failure::Machine("there is no disk shim".to_owned()))?;
+        evidence.push(format!("{reads} reads waited for a cold disk"));
+        Ok((evidence, recovered))
     }
 
     /// Injects, holds and heals the round's faults, then waits for recovery.

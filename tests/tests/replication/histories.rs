@@ -30,6 +30,7 @@ fn options(engine: Engine, kinds: Vec<Kind>, dir: &Path) -> Options {
         kinds,
         clients: Clients::default(),
         recovery: Duration::from_secs(10),
+        is_cold: false,
         progress: None,
         dir: dir.to_owned(),
     }

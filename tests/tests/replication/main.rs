@@ -4,6 +4,7 @@ mod adopt;
 mod backup;
 mod checkpoints;
 mod clocks;
+mod cold;
 mod consistency;
 mod crashes;
 mod endurance;

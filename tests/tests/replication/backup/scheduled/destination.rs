@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
+use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::Engine::Embedded;
 use tests::http;
 
@@ -78,6 +79,31 @@ fn beyond_max_log_bytes_the_log_is_purged_and_the_gap_is_reported() {
     assert!(error.contains("the archive has a gap: log entries"), "{error}");
     assert_restores(&archive, "", &before);
     assert_restores(&archive, "", &latest);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn the_log_is_archived_while_the_first_backup_is_stored() {
+    let archive = Archive::new().with("max_log_bytes", "1MiB").with("log_interval", "1h");
+    let mut cluster = Cluster::prepare(&[Embedded], &archive.settings(&[("raft.keep_entries", "0")]));
+    let disks = Disk::give_all(&mut cluster);
+    disks[0].inject(DiskFault::Stalled, ".backup");
+    cluster.launch_all();
+    let (mut connection, mut points) = (cluster.connect(0), Vec::new());
+    let timeline = |connection: &mut _| archive.root().join(info(connection, "timeline"));
+    wait_for("the start of the backup", || timeline(&mut connection).join("backups").exists());
+    let log = timeline(&mut connection).join("log");
+    for key in 1..=3 {
+        redis::cmd("SET").arg(key).arg(tests::seed::noise(1200 << 10)).exec(&mut connection).unwrap();
+        points.push(super::super::digest(&cluster, 0));
+        let _: u64 = ask(&mut connection, "RAFT.SNAPSHOT CREATE").unwrap();
+        wait_for("the archived log", || tests::disk_use::size_of_all(&log) >= key << 20);
+    }
+    assert_eq!(number(&mut connection, "archived_index"), 0, "nothing can be restored yet");
+    disks[0].heal();
+    points.push(wait_until_archived(&cluster, 0));
+    assert_eq!((files(&log.with_file_name("backups")).len(), number(&mut connection, "log_gaps")), (1, 0));
+    points.iter().for_each(|point| assert_restores(&archive, "", point));
 }
 
 #[test]

@@ -1,0 +1,190 @@
+//! Data that is only on disk: small caches, and a delay for each random read of a table file.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::disk_fault::{CLOUD_LATENCY, Disk};
+use tests::engine::Engine;
+use tests::process::Process;
+use tests::raw::Client;
+
+use super::Plan;
+use super::probe::settle;
+use super::rates::{Row, sample};
+use super::table::{Bound, Measured, Table, figure};
+use super::template::{FIRST, for_elements};
+use super::wire::Connection;
+use crate::systems::System;
+
+/// The number of strings, and of hashes.
+const KEYS: u64 = 100_000;
+const VALUE_BYTES: usize = 1000;
+/// A tenth of the data. Kvrocks gets the same total.
+const CACHES: [(&str, &str); 3] = [
+    ("storage.block_cache_bytes", "8MiB"),
+    ("storage.record_cache_bytes", "8MiB"),
+    ("storage.write_buffer_bytes", "4MiB"),
+];
+const READS_IN_FLIGHT: Bound = Bound::AtLeast(16.0);
+/// `SET` is last, because it shortens the values.
+const ROWS: [(&str, &str); 5] = [
+    ("cold GET", "GET s:{r}"),
+    ("cold MGET of four keys", "MGET s:{r} s:{other} s:{other} s:{other}"),
+    ("cold APPEND", "APPEND s:{r} x"),
+    ("cold HSET", "HSET h:{r} other {any}"),
+    ("cold SET", "SET s:{r} {any}"),
+];
+
+fn fill(port: u16) {
+    let value = "v".repeat(VALUE_BYTES);
+    let commands = format!("<<SET s:{{e}} {value}; HSET h:{{e}} field {value};>>");
+    Connection::open(port).fill(&commands, FIRST..FIRST + KEYS).unwrap();
+}
+
+fn start_nodes(plan: &Plan, more: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
+    for (name, value) in CACHES.iter().chain(more).chain(&plan.settings()) {
+        cluster.nodes.iter_mut().for_each(|node| node.set(name, value));
+    }
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    fill(cluster.nodes[cluster.leader()].port);
+    cluster.settle();
+    settle(&[0, 1, 2].map(|node| cluster.pid(node)));
+    disks.iter().for_each(|disk| disk.set_read_latency(CLOUD_LATENCY));
+    (cluster, disks)
+}
+
+/// One Kvrocks with its defaults: no replica and no fsync.
+fn start_kvrocks(cluster: &Cluster) -> (Process, System, Disk) {
+    let (dir, port) = (cluster.dir().join("kvrocks"), tests::ports::free());
+    std::fs::create_dir(&dir).unwrap();
+    let disk = Disk::new(dir.join("disk-fault"));
+    let mut command = Command::new(std::env::var_os("KVROCKS_BIN").expect("KVROCKS_BIN names a Kvrocks"));
+    command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--dir"]).arg(&dir);
+    command.args(["--rocksdb.block_cache_size", "16", "--rocksdb.write_buffer_size", "4"]);
+    command.env("LD_PRELOAD", Disk::build_shim(&dir)).envs([disk.variable()]);
+    let process = Process::start(&mut command, &dir.join("output")).unwrap();
+    wait_for("Kvrocks", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
+    fill(port);
+    settle(&[process.id()]);
+    disk.set_read_latency(CLOUD_LATENCY);
+    let system = System::at(port, vec![process.id()]);
+    (process, system, disk)
+}
+
+pub(super) fn measure(plan: &Plan, table: &mut Table) {
+    if ROWS.iter().any(|(name, _)| plan.includes(name)) {
+        rates(plan, table);
+    }
+    if plan.includes("pause") {
+        pauses(plan, table);
+    }
+}
+
+fn rates(plan: &Plan, table: &mut Table) {
+    let columns = ["Kvrocks per second", "its reads in flight", "per second", "ratio", "reads in flight"];
+    table.start("Cold data: three nodes and one Kvrocks, 50 clients", &columns);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (cluster, disks) = start_nodes(plan, &[]);
+    let (_process, kvrocks, its_disk) = start_kvrocks(&cluster);
+    for (round, (name, text)) in ROWS.into_iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
+        let run = |system: &System, disk: &Disk| {
+            settle(&[cluster.pid(0), cluster.pid(1), cluster.pid(2), kvrocks.pids[0]]);
+            disk.take_cold_reads();
+            let found = runtime.block_on(sample(
+                system,
+                &Row::of_text(name, text),
+                plan.sample_time(4.0, 2.0),
+                round,
+            ));
+            found.map(|found| (found.per_second, disk.take_cold_reads().in_flight))
+        };
+        let leader = cluster.leader();
+        let nodes = System::at(cluster.nodes[leader].port, vec![cluster.pid(leader)]);
+        let measured = run(&kvrocks, &its_disk).and_then(|(theirs, in_flight)| {
+            let (ours, value) = run(&nodes, &disks[leader])?;
+            Ok(Measured { details: [theirs, in_flight, ours, ours / theirs].map(figure).into(), value })
+        });
+        table.row(name, READS_IN_FLIGHT, measured);
+    }
+}
+
+fn pauses(plan: &Plan, table: &mut Table) {
+    table.start("Cold data: the longest wait of a SET of a hot key", &["elections", "ms"]);
+    // The leader's record cache has room for the keys that it reads before it writes them.
+    let (mut cluster, _disks) = start_nodes(plan, &[("storage.record_cache_bytes", "48MiB")]);
+    let mut connection = Connection::open(cluster.nodes[cluster.leader()].port);
+    let mut mget = String::new();
+    for_elements("MGET <<s:{e}>>", FIRST..FIRST + 2000, &mut mget);
+    table.row(
+        "pause: MGET of 2,000 keys",
+        Bound::AtMost(50.0),
+        beside_writer(&cluster, || connection.run(&mget)),
+    );
+    table.row("pause: 5,000 keys expire", Bound::AtMost(100.0), expiry(&cluster));
+    table.row("pause: a warm leader is killed", Bound::AtMost(1500.0), failover(plan, &mut cluster));
+}
+
+fn term(cluster: &Cluster) -> u64 {
+    cluster.status(cluster.leader()).unwrap().term
+}
+
+fn beside_writer(cluster: &Cluster, work: impl FnOnce() -> Result<(), String>) -> Result<Measured, String> {
+    let (before, is_over) = (term(cluster), AtomicBool::new(false));
+    let mut connection = Connection::open(cluster.nodes[cluster.leader()].port);
+    let longest = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut longest = Duration::ZERO;
+            while !is_over.load(Ordering::Relaxed) {
+                let began = Instant::now();
+                connection.run("SET hot 1")?;
+                longest = longest.max(began.elapsed());
+            }
+            Ok(longest)
+        });
+        let worked = work();
+        is_over.store(true, Ordering::Relaxed);
+        worked.and(writer.join().unwrap())
+    })?;
+    Ok(Measured { details: vec![(term(cluster) - before).to_string()], value: longest.as_secs_f64() * 1e3 })
+}
+
+fn expiry(cluster: &Cluster) -> Result<Measured, String> {
+    const TTL: Duration = Duration::from_secs(15);
+    let leader = cluster.leader();
+    let (mut connection, value) = (Connection::open(cluster.nodes[leader].port), "v".repeat(VALUE_BYTES));
+    let due = Instant::now() + TTL;
+    connection.fill(&format!("<<SETEX due:{{e}} {} {value};>>", TTL.as_secs()), 0..5000)?;
+    // These writes push the keys out of every node's caches.
+    connection.fill(&format!("<<SET new:{{e}} {value};>>"), 0..50_000)?;
+    sleep(due.checked_duration_since(Instant::now()).ok_or("the keys expired while they were cached")?);
+    let mut client = cluster.connect(leader);
+    beside_writer(cluster, || {
+        wait_for("the expiry", || ask::<String>(&mut client, "INFO keyspace").unwrap().contains("expires=0"));
+        Ok(())
+    })
+}
+
+/// Reads 15,000 keys at the leader and then writes them, repeatedly, and kills the leader after the last write.
+fn failover(plan: &Plan, cluster: &mut Cluster) -> Result<Measured, String> {
+    const STEP: u64 = 15_000;
+    let (leader, before) = (cluster.leader(), term(cluster));
+    let mut connection = Connection::open(cluster.nodes[leader].port);
+    let end = Instant::now() + plan.sample_time(20.0, 3.0);
+    for start in (0..KEYS / STEP).map(|step| FIRST + step * STEP).cycle().take_while(|_| Instant::now() < end)
+    {
+        connection.fill("<<GET s:{e};>>", start..start + STEP)?;
+        connection.fill("<<APPEND s:{e} x;>>", start..start + STEP)?;
+    }
+    let (port, killed) = (cluster.nodes[(leader + 1) % 3].port, Instant::now());
+    cluster.kill(leader);
+    wait_for("a write", || Client::connect(port).try_ask("SET hot 1").is_ok_and(|reply| reply == "+OK"));
+    let value = killed.elapsed().as_secs_f64() * 1e3;
+    Ok(Measured { details: vec![(term(cluster) - before).to_string()], value })
+}

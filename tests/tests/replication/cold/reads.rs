@@ -1,0 +1,114 @@
+//! Reads of a slow disk overlap, and hold up only those who need them.
+
+use std::time::Duration;
+
+use redis::Commands;
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::disk_fault::{Disk, DiskFault};
+use tests::engine::{self, Engine};
+use tests::raw::Client;
+
+use super::{fill, metric};
+
+const KEYS: usize = 12_000;
+const VALUE_BYTES: usize = 1000;
+/// Long enough for the reads to overlap on a busy machine.
+const LATENCY: Duration = Duration::from_millis(20);
+
+/// Nodes that have just restarted, with nothing in their caches.
+fn start(engines: &[Engine]) -> (Cluster, Vec<Disk>) {
+    let settings = [("raft.compare_interval", "0s"), ("storage.keep_values", "1KiB"), ("node.threads", "2")];
+    let mut cluster = Cluster::prepare(engines, &settings).with_http();
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    fill(&mut cluster.connect(0), 0..KEYS, VALUE_BYTES);
+    cluster.settle();
+    for node in 0..engines.len() {
+        let () = ask(&mut cluster.connect(node), "RAFT.NODE COMPACT").unwrap();
+    }
+    (0..engines.len()).for_each(|node| cluster.stop(node));
+    cluster.launch_all();
+    (cluster, disks)
+}
+
+fn on_each_engine(test: impl Fn(Engine)) {
+    test(Engine::Embedded);
+    engine::on_each_kiwi(test);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn the_reads_of_one_client_overlap() {
+    on_each_engine(|engine| {
+        let (cluster, disks) = start(&[engine]);
+        let mut connection = cluster.connect(0);
+        disks[0].set_read_latency(LATENCY);
+        for (step, name) in ["MGET", "GET", "APPEND", "DEL"].into_iter().enumerate() {
+            let (keys, mut pipeline) = (step * 300..(step + 1) * 300, redis::pipe());
+            match name {
+                "GET" => keys.for_each(|key| _ = pipeline.get(key)),
+                "APPEND" => keys.for_each(|key| _ = pipeline.append(key, "x")),
+                _ => _ = pipeline.cmd(name).arg(Vec::from_iter(keys)),
+            }
+            disks[0].take_cold_reads();
+            pipeline.exec(&mut connection).unwrap();
+            let reads = disks[0].take_cold_reads();
+            assert!(reads.count >= 100 && reads.in_flight >= 8.0, "{name}: {reads:?}");
+        }
+        assert!(metric(&cluster, 0, "storage_file_reads_total") >= 400.0);
+        assert_eq!(
+            [0, 600, 900].map(|key| connection.strlen(key)),
+            [VALUE_BYTES, VALUE_BYTES + 1, 0].map(Ok)
+        );
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn readers_that_wait_for_the_disk_hold_up_no_other_client() {
+    on_each_engine(|engine| {
+        let (cluster, disks) = start(&[engine]);
+        let connect = || Client::connect(cluster.nodes[0].port);
+        let mut hot = connect();
+        disks[0].set_read_latency(LATENCY);
+        (0..20).for_each(|key| assert_eq!(hot.ask(&format!("STRLEN {key}")), ":1000"));
+        hot.check(&[("INCR hot", ":1")]);
+        cluster.settle();
+        assert_eq!(metric(&cluster, 0, "storage_reads_wait"), 1.0);
+
+        disks[0].inject(DiskFault::Stalled, ".sst");
+        let mut waiting = Vec::from_iter((1..=8).map(|_| connect()));
+        (1..).zip(&mut waiting).for_each(|(n, client)| client.say(&format!("EXISTS {n}00 {n}01 {n}02")));
+        assert!(waiting[7].hangs());
+        hot.check(&[("INCR hot", ":2"), ("GET hot", "\"2\"")]);
+        disks[0].heal();
+        assert!(waiting.iter_mut().all(|client| client.receive().integer() == Some(3)));
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_leader_slows_down_only_while_all_followers_wait_for_their_disks() {
+    let (cluster, disks) = start(&[Engine::Embedded; 3]);
+    let leader = cluster.leader();
+    let (mut connection, mut keys) = (cluster.connect(leader), (0..KEYS).step_by(10).cycle());
+    // The keys are not declared, so a follower reads them one by one.
+    let script = "for key = ARGV[1], ARGV[1] + 9 do redis.call('APPEND', key, 'x') end";
+    let mut delay_after_write = || {
+        let () = redis::cmd("EVAL").arg(script).arg(0).arg(keys.next()).query(&mut connection).unwrap();
+        metric(&cluster, leader, "proposal_delay_seconds")
+    };
+    let followers = [1, 2].map(|step| (leader + step) % 3);
+    disks[followers[0]].set_read_latency(2 * LATENCY);
+    wait_for("a lag", || {
+        assert_eq!(delay_after_write(), 0.0);
+        metric(&cluster, followers[0], "apply_lag_seconds") > 1.0
+    });
+    disks[followers[1]].set_read_latency(2 * LATENCY);
+    wait_for("a delay", || delay_after_write() > 0.0);
+    disks.iter().for_each(|disk| disk.set_read_latency(Duration::ZERO));
+    wait_for("no delay", || delay_after_write() == 0.0);
+    cluster.assert_equal_digests();
+}

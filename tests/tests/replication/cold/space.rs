@@ -1,0 +1,56 @@
+//! The disk space of deleted data is returned.
+
+use std::process::Command;
+use std::time::Duration;
+
+use redis::Commands;
+use tests::ask::{ask, wait_for};
+use tests::cluster::{Cluster, binary};
+use tests::disk_use::size_of_all;
+use tests::engine::Engine;
+
+use super::fill;
+
+const VALUE_BYTES: usize = 64 << 10;
+
+/// The MiB of the storage and the snapshots.
+fn stored_mib(cluster: &Cluster) -> u64 {
+    let dir = cluster.nodes[0].dir.join("data");
+    size_of_all(&dir).saturating_sub(size_of_all(&dir.join("log"))) >> 20
+}
+
+/// A node with this many MiB in its files and its checkpoint. Returns all keys but one.
+fn filled(mib: usize) -> (Cluster, Vec<usize>) {
+    let (cluster, keys) = (Cluster::start(&[Engine::Embedded]), (mib << 20) / VALUE_BYTES);
+    cluster.wait_for_newest_version();
+    fill(&mut cluster.connect(0), 0..keys, VALUE_BYTES);
+    let () = ask(&mut cluster.connect(0), "SAVE").unwrap();
+    assert!(stored_mib(&cluster) >= mib as u64);
+    (cluster, (1..keys).collect())
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn deleted_and_expired_data_is_freed_unasked() {
+    let (cluster, keys) = filled(200);
+    let (mut connection, (deleted, expiring)) = (cluster.connect(0), keys.split_at(keys.len() / 2));
+    let mut pipeline = redis::pipe();
+    expiring.iter().for_each(|key| _ = pipeline.pexpire(key, 100));
+    pipeline.del(deleted).exec(&mut connection).unwrap();
+    // The node first waits whether the data grows again.
+    std::thread::sleep(Duration::from_secs(15));
+    wait_for("the space", || stored_mib(&cluster) < 10);
+    assert_eq!(connection.strlen(0), Ok(VALUE_BYTES));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_small_deletion_is_freed_on_request() {
+    let (cluster, keys) = filled(32);
+    let () = cluster.connect(0).del(keys).unwrap();
+    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let output = Command::new(binary()).args(["ctl", "compact", "--addr", &address]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    wait_for("the space", || stored_mib(&cluster) < 10);
+    assert_eq!(cluster.connect(0).strlen(0), Ok(VALUE_BYTES));
+}
