@@ -97,7 +97,7 @@ impl Purger {
         throttle.set(Cause::Refill, delay, 3 * LOG_CHECK_INTERVAL);
         let detail = "the log that a follower needs after its snapshot is about to fill the disk";
         alarms.set(Kind::WritesThrottled, (!delay.is_zero()).then_some(detail));
-        // Whoever lowers the option wants a short log.
+        // A lower setting asks for a short log.
         let is_wanted = config.keep_entries >= conf::Raft::default().keep_entries;
         if absence.needs_log(health.is_any_down(), Instant::now()) && is_wanted && upto > purged {
             let limit = absent_limit(*data_bytes, free_disk().await, config);
