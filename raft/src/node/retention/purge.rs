@@ -190,7 +190,7 @@ impl Sizes {
     /// The last sampled index that is at least `bytes` before `end`; 0 if there is none.
     fn before(&self, end: u64, bytes: u64) -> u64 {
         let Some(at_end) = self.at(end) else { return 0 };
-        let found = self.0.partition_point(|(_, size)| size + bytes <= at_end);
+        let found = self.0.partition_point(|(_, size)| size.saturating_add(bytes) <= at_end);
         found.checked_sub(1).map_or(0, |at| self.0[at].0)
     }
 
@@ -232,6 +232,7 @@ mod tests {
     fn retention_for_a_catching_up_follower_is_limited_by_bytes() {
         assert_eq!(held(600, 500 * MB, &sizes()), 600);
         assert_eq!(held(600, 300 * MB, &sizes()), 700);
+        assert_eq!(held(600, u64::MAX, &sizes()), 600, "a disk of unknown size");
         assert_eq!(held(600, 0, &sizes()), 1000);
     }
 
