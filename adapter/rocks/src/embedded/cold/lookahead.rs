@@ -13,8 +13,10 @@ use super::readers::FOR_RUNS;
 use super::{Load, MissHandler};
 use crate::embedded::db::store::Store;
 
-/// The hints that one miss loads. Their blocks must stay in the cache until they are used.
+/// The most hints that one miss loads.
 const WINDOW: usize = 1024;
+/// The block cache that each hint needs, so that its block stays there until it is used.
+const CACHE_PER_HINT: usize = 8 * 1024;
 /// The limit on the size of the waiting batches. It matters while nothing is applied.
 const MAX_WAITING_BYTES: usize = 48 << 20;
 
@@ -66,6 +68,8 @@ pub(crate) struct Lookahead<'a> {
     batches: &'a [Batch],
     /// The first of them whose hints have not been collected.
     next: Cell<usize>,
+    /// The one that is being applied.
+    current: Cell<usize>,
     /// Taken by its first use, so that misses without a hint do not drive the loads ever further ahead.
     waiting: Cell<Option<&'a Waiting>>,
     hints: RefCell<Hints>,
@@ -76,11 +80,19 @@ impl<'a> Lookahead<'a> {
         let mut queue = waiting.lock();
         while queue.pop_up_to(run.position.index).is_some() {}
         let waiting = Cell::new((queue.taken <= run.position.index).then_some(waiting));
-        Self { store, batches: &run.batches, next: Cell::new(0), waiting, hints: RefCell::default() }
+        Self {
+            store,
+            batches: &run.batches,
+            next: Cell::new(0),
+            current: Cell::new(0),
+            waiting,
+            hints: RefCell::default(),
+        }
     }
 
     /// Call it before the batch with this number is applied.
     pub(crate) fn reach(&self, number: usize) {
+        self.current.set(number);
         if number >= self.next.get() {
             self.next.set(number);
             self.hints.take();
@@ -88,8 +100,13 @@ impl<'a> Lookahead<'a> {
     }
 
     fn next_window(&self) -> Hints {
+        // The last window reaches beyond this batch, so the miss had no hint.
+        if self.next.get() > self.current.get() + 1 {
+            return Hints::default();
+        }
+        let window = (self.store.block_cache_bytes / CACHE_PER_HINT).min(WINDOW);
         let (mut hints, mut waiting) = (self.hints.borrow_mut(), None);
-        while hints.len() < WINDOW && !hints.is_full() {
+        while hints.len() < window && !hints.is_full() {
             let own = self.batches.get(self.next.get()).cloned();
             match own {
                 Some(_) => self.next.set(self.next.get() + 1),
@@ -98,7 +115,7 @@ impl<'a> Lookahead<'a> {
             let Some(batch) = own.or_else(|| waiting?.take()) else { break };
             hints.add_batch(self.store, &batch);
         }
-        Hints::take(&mut hints, WINDOW)
+        Hints::take(&mut hints, window)
     }
 }
 
@@ -133,6 +150,19 @@ mod tests {
         let (_dir, store) = new_store();
         let sizes = around(WINDOW).map(|keys| windows(&store, &Waiting::default(), 1, keys));
         assert_eq!(sizes, [[WINDOW - 1, 0], [WINDOW, 0], [WINDOW, 1]]);
+    }
+
+    #[test]
+    fn a_long_run_loads_no_more_ahead_than_the_cache_holds() {
+        let ((_dir, mut store), waiting) = (new_store(), Waiting::default());
+        store.block_cache_bytes = 25 * CACHE_PER_HINT;
+        let run = Run { batches: vec![batch(10); 9], ..Run::default() };
+        let lookahead = Lookahead::new(&store, &run, &waiting);
+        let sizes = [0, 0, 1, 2, 3].map(|number| {
+            lookahead.reach(number);
+            lookahead.next_window().len()
+        });
+        assert_eq!(sizes, [25, 0, 0, 25, 0]);
     }
 
     #[test]

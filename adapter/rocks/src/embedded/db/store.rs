@@ -47,6 +47,7 @@ pub(crate) struct Store {
     pub(super) reads: ReadOptions,
     pub(super) cached_reads: ReadOptions,
     pub(crate) disk: Disk,
+    pub(crate) block_cache_bytes: usize,
     /// Set by [`Store::share`].
     this: Weak<Self>,
     writes: WriteOptions,
@@ -197,6 +198,7 @@ impl Store {
             reads: ReadOptions::default(),
             cached_reads: disk::cached_only(),
             disk: Disk::default(),
+            block_cache_bytes: setup.storage.block_cache_bytes,
             this: Weak::new(),
             writes,
             log: setup.log,
