@@ -18,6 +18,8 @@ const CACHE_PERCENT: u64 = 70;
 const HUGE_PAGES_FROM: u64 = 2048 * MIB;
 /// Up to this much memory, the default caches leave no more than the largest command needs.
 const RAISED_FROM: u64 = 2048 * MIB;
+/// Their total beside a storage server, where that command needs more.
+const SIDECAR_CACHES: u64 = 320 * MIB;
 
 /// The options that share the budget.
 fn parts(config: &mut ClusterConfig) -> [(&'static str, &mut usize); 5] {
@@ -55,7 +57,9 @@ pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
     let is_automatic = config.node.cache_memory == MemoryBound::Auto;
     let asked =
         if is_automatic { total(&config, &ClusterConfig::default()) } else { total(&config, &config) };
-    let granted = if is_automatic { for_caches(budget).min(asked) } else { for_caches(budget) };
+    let is_sidecar = adapter::location(&config) == Location::External;
+    let most = if is_sidecar { SIDECAR_CACHES + available.saturating_sub(RAISED_FROM) } else { asked };
+    let granted = if is_automatic { for_caches(budget).min(asked).min(most) } else { for_caches(budget) };
     for (name, part) in parts(&mut config) {
         if *part > 0 && (!is_automatic || *loaded.origin(name) == Origin::Default) {
             *part = ((*part as u128 * u128::from(granted) / u128::from(asked)) as usize).max(MIN_CACHE_BYTES);
@@ -152,6 +156,12 @@ mod tests {
         assert_eq!(mib(&[], 1 << 20)[3..], [1024, 256]);
         assert_eq!(mib(&[("storage.kind", "kiwi")], 66 << 10)[2], 4096);
         assert_eq!(mib(&[("storage.block_cache_bytes", "256MiB")], 66 << 10)[2], 256);
+    }
+
+    #[test]
+    fn the_default_caches_of_a_sidecar_leave_room_for_the_largest_command() {
+        let total = |available| total_mib(&divided(&[("storage.kind", "kiwi")], available));
+        assert_eq!([2047, 2048, 2049, 2512, 0].map(total), [320, 320, 321, 784, 784]);
     }
 
     #[test]
