@@ -82,7 +82,7 @@ fn upgrade(engine: Engine) {
             } else {
                 let error = answer.unwrap_err();
                 assert!(
-                    error.contains("supports cluster versions up to 1, not 6: upgrade it first"),
+                    error.contains(&format!("versions up to {BEFORE}, not {NEWEST}: upgrade it first")),
                     "{error}"
                 );
             }

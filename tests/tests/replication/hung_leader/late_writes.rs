@@ -14,7 +14,7 @@ use tests::netns::Network;
 
 use super::{WriteOutcome, connect, in_namespaces, told};
 
-/// More than a node's limit of in-flight requests to the leader, so some writes are never forwarded.
+/// More than a node's limit of in-flight requests to the leader, unless it pipelines them.
 const WRITERS: usize = 16;
 /// The interval between the writers' starts.
 const BETWEEN: Duration = Duration::from_millis(10);
@@ -44,6 +44,19 @@ fn count(writes: &[(String, WriteOutcome)], what: WriteOutcome) -> usize {
     writes.iter().filter(|(_, told)| *told == what).count()
 }
 
+/// Writes through a follower that has just lost its leader, until writes have failed in both ways. How many it forwards
+/// depends on how they are batched, and on whether it pipelines.
+fn write_until_rejected(cluster: &Cluster, follower: usize) -> Vec<(String, WriteOutcome)> {
+    let mut writes = Vec::new();
+    wait_for("a rejected write", || {
+        writes.extend(write_all(cluster, follower, &format!("late:{}", writes.len())));
+        count(&writes, WriteOutcome::NotDone) > 0
+    });
+    assert!(count(&writes, WriteOutcome::Unknown) > 0, "{writes:?}");
+    assert_eq!(count(&writes, WriteOutcome::Done), 0, "{writes:?}");
+    writes
+}
+
 fn assert_absent(cluster: &Cluster, node: usize, writes: &[(String, WriteOutcome)]) {
     let mut connection = connect(cluster, node);
     for (key, told) in writes {
@@ -68,10 +81,7 @@ fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
     // With only two of three nodes left, no new leader can be elected during the pause.
     cluster.kill(other);
     cluster.signal(leader, Signal::SIGSTOP);
-    let writes = write_all(&cluster, follower, "late");
-    let (unknown, not_done) = (count(&writes, WriteOutcome::Unknown), count(&writes, WriteOutcome::NotDone));
-    println!("{unknown} unknown, {not_done} not done");
-    assert!(unknown > 0 && not_done > 0 && unknown + not_done == WRITERS, "{writes:?}");
+    let writes = write_until_rejected(&cluster, follower);
     cluster.signal(leader, Signal::SIGCONT);
     cluster.leader();
     write_through(&cluster, follower);
@@ -144,10 +154,7 @@ fn writes_that_a_link_delivers_after_it_has_healed_are_not_applied() {
     let follower = (leader + 1) % 3;
     write_through(&cluster, follower);
     cut_off(&network, follower);
-    let writes = write_all(&cluster, follower, "cut");
-    let (unknown, not_done) = (count(&writes, WriteOutcome::Unknown), count(&writes, WriteOutcome::NotDone));
-    println!("{unknown} unknown, {not_done} not done; {} bytes undelivered", undelivered(&network, follower));
-    assert!(unknown > 0 && not_done > 0 && unknown + not_done == WRITERS, "{writes:?}");
+    let writes = write_until_rejected(&cluster, follower);
     assert!(undelivered(&network, follower) > 0, "nothing that could arrive late");
     mend(&network, follower);
     wait_for("what was sent to arrive", || undelivered(&network, follower) == 0);
