@@ -58,6 +58,7 @@ help:
 	@echo '  make drill-kiwi     Turns a Kiwi into a cluster and back. DRILL_MB=1000. Needs KIWI_BIN=PATH.'
 	@echo '  make prove          Checks client histories during an hour of faults. PROVE=--help. Needs conda.'
 	@echo '  make stress         Tests huge values, failover times and half an hour of full load.'
+	@echo '  make test-scale     Operates three nodes with 512 MiB of memory each and SCALE_MB="800 8000" of data. Needs root.'
 	@echo '  make simulate       Simulates a cluster under faults. SEEDS=1000, SIMULATE=--help.'
 	@echo '  make fuzz           Fuzzes each parser of untrusted input for FUZZ=60 seconds.'
 	@echo '  make bench          Measures speed beside Redis, etcd and Kiwi. BENCH=--help. Needs conda.'
@@ -290,6 +291,13 @@ test-s3: deps-test-all
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
 stress: deps-test-all
 	TEST_PROFILE=prove $(RUN_TIERS) stress --no-capture
+
+# Needs five times the data in TMPDIR. With KIWI_BIN and ENGINES=kiwi, it runs on real Kiwis.
+.PHONY: test-scale
+test-scale: export SCALE_MB ?= 800 8000
+test-scale: export ENGINES ?= embedded
+test-scale: deps-test-all
+	TEST_PROFILE=prove $(RUN_TIERS) test-scale --no-capture
 
 # The name in release 0.2.0.
 proof: stress

@@ -18,6 +18,8 @@ pub struct Extensions {
     pub command_work: u64,
     /// How long one run of entries may compute before the node exits; zero for no limit.
     pub apply_timeout: Duration,
+    /// The size of a Kiwi's data from which its snapshots are incremental, in bytes.
+    pub incremental_snapshot_bytes: u64,
     #[cfg(test)]
     probe: bool,
 }
@@ -28,6 +30,7 @@ impl Default for Extensions {
             command_memory: 640 << 20,
             command_work: 100_000_000,
             apply_timeout: Duration::from_secs(600),
+            incremental_snapshot_bytes: 64 << 20,
             #[cfg(test)]
             probe: false,
         }

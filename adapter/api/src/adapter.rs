@@ -253,6 +253,26 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
+    /// Lets a storage that needs preparation for checkpoints inside `directory` begin it, once its data has `min_bytes`.
+    /// Called every second from cluster version 7 on, unless [`Self::can_checkpoint`]. Blocking.
+    fn prepare_checkpoints(&self, _directory: &Path, _min_bytes: u64) {}
+
+    /// Whether that preparation is complete, so that [`Self::checkpoint`] works.
+    fn has_prepared_checkpoints(&self) -> bool {
+        false
+    }
+
+    /// Names the format of checkpoints, if another node's storage with the same one can use their files as they are.
+    fn checkpoint_format(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Like [`Self::install`], for a verified checkpoint in the [own format](Self::checkpoint_format). Leaves the
+    /// checkpoint unchanged.
+    async fn install_checkpoint(&self, _path: &Path) -> Result<Applied, StorageError> {
+        Err(StorageError::Engine { what: "install a checkpoint", reason: "it is not supported".to_owned() })
+    }
+
     /// Durably creates a checkpoint of the last flushed position in the new directory `path`, and returns that
     /// position. `open_checkpoint` reads it. May overlap `apply`. Blocking.
     fn checkpoint(&self, _path: &Path) -> Result<Applied, StorageError> {
@@ -365,8 +385,30 @@ pub trait Snapshot: Send {
     /// Writes the snapshot stream and returns the digest of the content. Blocking.
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError>;
 
+    /// Reads everything, to detect corruption. `pace` is as for [`Adapter::scrub`]; without it, the call should be as
+    /// fast as possible. Blocking.
+    fn verify(self: Box<Self>, pace: Option<&mut (dyn FnMut(usize) + Send)>) -> Result<(), StorageError> {
+        self.write(Origin::anywhere(), &mut PacedSink(pace)).map(drop)
+    }
+
     /// Reads the digests of the keys from `from` on, as [`Slice::of`] does. Blocking.
     fn slice(self: Box<Self>, _from: SliceStart) -> Result<Slice, StorageError> {
         Err(StorageError::Engine { what: "compare its content", reason: "it is not supported".to_owned() })
+    }
+}
+
+/// Discards bytes, and reports their number.
+struct PacedSink<'p>(Option<&'p mut (dyn FnMut(usize) + Send)>);
+
+impl Write for PacedSink<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        if let Some(pace) = &mut self.0 {
+            pace(bytes.len());
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
     }
 }

@@ -126,3 +126,5 @@ pub const WITH_RETRYABLE_REJECTIONS: u16 = 6;
 
 /// Each command is metered against the limits in its entry, and is rolled back if it exceeds one.
 pub const WITH_METER: u16 = 7;
+/// The index beside a Kiwi may archive the values that it evicts, and its snapshots are then checkpoints.
+pub const WITH_VALUE_ARCHIVE: u16 = 7;

@@ -162,6 +162,7 @@ pub static CATALOG: &[Metric] = &[
     external("raft_proxy_storage_cache_bytes", Gauge, "Memory used by cached values."),
     external("raft_proxy_storage_cache_bytes_limit", Gauge, "storage.cache_size."),
     external("raft_proxy_storage_index_bytes", Gauge, "The size on disk of the local index."),
+    external("raft_proxy_storage_archive_bytes", Gauge, "The size on disk of the values that are archived for incremental snapshots."),
     external("raft_proxy_storage_waiting_changes", Gauge, "Alias of raft_proxy_storage_pending_changes."),
     external("raft_proxy_storage_waiting_changes_limit", Gauge, "Alias of raft_proxy_storage_pending_changes_limit."),
     external("raft_proxy_storage_waves_total", Counter, "Alias of raft_proxy_storage_flushes_total."),

@@ -3,6 +3,7 @@
 //! A pass goes through the keys in [slices](Slice). All members read a slice from a snapshot at the same log index, and
 //! each slice has an index of its own. So writes continue, and no snapshot is held for long.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,11 +13,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::bookmark::{Bookmark, BookmarkFile};
 use super::quarantine::Quarantine;
 use super::tally::Tally;
 use crate::apply::checkpoint::{Checkpointer, DigestError};
 use crate::host;
 use crate::network::wire;
+use crate::state_machine::SnapshotStore;
 
 /// A pass is over if its coordinator is silent for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -42,6 +45,10 @@ pub(crate) enum Step {
     Keys,
     /// Ends the pass, with its result if it is complete.
     End(Option<Tally>),
+    /// Answers the member's [`Bookmark`], if it has one. Release a5319ab rejects this step and the next.
+    Resume,
+    /// Stores a bookmark.
+    Reached(Bookmark),
 }
 
 /// What is compared of a slice.
@@ -75,13 +82,16 @@ struct State {
 pub(crate) struct Participant {
     checkpointer: Arc<Checkpointer>,
     quarantine: Arc<Quarantine>,
+    keeper: SnapshotStore,
+    bookmark: BookmarkFile,
     state: Mutex<State>,
 }
 
 impl Participant {
-    pub(crate) fn new(checkpointer: Arc<Checkpointer>, quarantine: Arc<Quarantine>) -> Self {
+    pub(crate) fn new(checkpointer: Arc<Checkpointer>, keeper: SnapshotStore, data_dir: &Path) -> Self {
+        let (quarantine, bookmark) = (Arc::clone(&keeper.shared.quarantine), BookmarkFile::new(data_dir));
         let state = State { session: None, since: Instant::now(), longest: FIRST_AFTER, result: None };
-        Self { checkpointer, quarantine, state: Mutex::new(state) }
+        Self { checkpointer, quarantine, keeper, bookmark, state: Mutex::new(state) }
     }
 
     /// Whether a pass has been due for `delay`, and none is running.
@@ -115,8 +125,28 @@ impl Participant {
                 wire::encode(&slice.map(|slice| Summary { digest: slice.digest(), next: slice.next }))
             }
             Step::Keys => wire::encode(&self.slice(pass).await??.keys),
-            Step::End(tally) => wire::encode(&self.end(pass, tally)?),
+            Step::End(tally) => {
+                if self.in_session(pass, |_| tally.is_some())? {
+                    self.bookmark.remove().await;
+                }
+                wire::encode(&self.end(pass, tally)?)
+            }
+            Step::Resume => wire::encode(&self.resume().await),
+            Step::Reached(bookmark) => {
+                self.in_session(pass, |_| ())?;
+                self.bookmark.write(bookmark).await;
+                wire::encode(&())
+            }
         })
+    }
+
+    /// A copy or a dispute may be newer than the bookmark, so both need a whole pass.
+    async fn resume(&self) -> Option<Bookmark> {
+        if self.keeper.unconfirmed_copy().is_some() || self.quarantine.is_in_dispute() {
+            return None;
+        }
+        let stored = self.bookmark.read().await;
+        stored.or_else(|| (self.lock().longest == Duration::MAX).then_some(Bookmark::END))
     }
 
     fn begin(&self, pass: u64) -> bool {

@@ -276,6 +276,22 @@ impl Adapter for Guarded {
         self.storage.can_checkpoint(directory)
     }
 
+    fn prepare_checkpoints(&self, directory: &Path, min_bytes: u64) {
+        self.storage.prepare_checkpoints(directory, min_bytes);
+    }
+
+    fn has_prepared_checkpoints(&self) -> bool {
+        self.storage.has_prepared_checkpoints()
+    }
+
+    fn checkpoint_format(&self) -> Option<&'static str> {
+        self.storage.checkpoint_format()
+    }
+
+    async fn install_checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
+        self.storage.install_checkpoint(path).await
+    }
+
     fn checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
         self.storage.checkpoint(path)
     }

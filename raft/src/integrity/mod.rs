@@ -6,6 +6,7 @@
 //! | [`effects`] | the hashes of the effects of recent entries, and their comparison |
 //! | [`content`] | a member's part in a comparison of all content |
 //! | [`tally`] | the result of such a comparison |
+//! | [`bookmark`] | where an interrupted one resumes |
 //! | [`witnesses`] | the members that count for a majority in any comparison |
 //! | [`provenance`] | whether this member's content is an unconfirmed copy |
 //! | [`quarantine`] | the state of a storage that is not trusted |
@@ -16,6 +17,7 @@
 //! None of this needs a cluster version. A release without it answers that the path is unknown, and is left
 //! out of comparisons.
 
+pub(crate) mod bookmark;
 pub(crate) mod content;
 pub(crate) mod effects;
 pub(crate) mod evidence;

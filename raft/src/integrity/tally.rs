@@ -37,6 +37,10 @@ impl Tally {
         self.groups.concat()
     }
 
+    pub(crate) const fn is_equal(&self) -> bool {
+        self.groups.len() == 1
+    }
+
     /// Splits the groups by the digests of a slice. A member without one drops out.
     pub(crate) fn split(&mut self, digest: impl Fn(NodeId) -> Option<u64>) {
         let mut groups: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
@@ -80,7 +84,7 @@ impl Tally {
     pub(crate) fn confirms(&self, node: NodeId, witnesses: &Witnesses) -> bool {
         let Some(own) = self.groups.iter().find(|group| group.contains(&node)) else { return false };
         let has_all_voters = witnesses.voters.iter().flatten().all(|voter| own.contains(voter));
-        witnesses.are_majority(own) || (has_all_voters && self.groups.len() == 1)
+        witnesses.are_majority(own) || (has_all_voters && self.is_equal())
     }
 
     /// The derived keys that differ, if nothing else does.

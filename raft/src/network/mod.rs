@@ -79,6 +79,8 @@ pub mod path {
     pub const SNAPSHOT: &str = "/raft/snapshot";
     /// How much of a snapshot has arrived already.
     pub const SNAPSHOT_OFFSET: &str = "/raft/snapshot/offset";
+    /// Offers the files of a checkpoint.
+    pub const SNAPSHOT_FILES: &str = "/raft/snapshot/files";
     /// Whether a vote is still the highest that the peer has seen.
     pub const CONFIRM: &str = "/raft/confirm";
     /// Forwards commands to the leader.

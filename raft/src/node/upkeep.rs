@@ -24,6 +24,9 @@ const EXPIRE_INTERVAL: Duration = Duration::from_millis(100);
 const OFFSET_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of keys that one expiry command deletes.
 const EXPIRE_KEYS: usize = 512;
+/// On a slow disk, a command is sized to hold up other writes for this long, but has at least this many keys.
+const EXPIRE_TIME: Duration = Duration::from_millis(20);
+const MIN_EXPIRE_KEYS: usize = 64;
 /// The delay that lets the last log lines be written before the process exits.
 const EXIT_DELAY: Duration = Duration::from_millis(100);
 
@@ -35,9 +38,10 @@ pub(crate) async fn expire_keys<C: Consensus>(
     route: impl Fn() -> Route + Send,
 ) {
     let took = metrics::histogram!("raft_proxy_expire_duration_seconds");
+    let mut slow_limit = MIN_EXPIRE_KEYS;
     loop {
         let is_due = route() == Route::Here && active_expiry::is_on();
-        let more = is_due && expire_some(&*adapter, &proposer, clock.now_ms(), &took).await;
+        let more = is_due && expire_some(&*adapter, &proposer, clock.now_ms(), &mut slow_limit, &took).await;
         if !more {
             beat(EXPIRE_INTERVAL).await;
         }
@@ -49,10 +53,13 @@ async fn expire_some<C: Consensus>(
     adapter: &dyn Adapter,
     proposer: &Arc<Proposer<C>>,
     now_ms: u64,
+    slow_limit: &mut usize,
     took: &Histogram,
 ) -> bool {
     let began = Instant::now();
-    let due = match adapter.due_keys(now_ms, EXPIRE_KEYS).await {
+    let is_slow = adapter.has_slow_disk();
+    let limit = if is_slow { *slow_limit } else { EXPIRE_KEYS };
+    let due = match adapter.due_keys(now_ms, limit).await {
         Ok(due) => due,
         Err(error) => {
             tracing::warn!(%error, "expired keys cannot be looked up");
@@ -64,9 +71,12 @@ async fn expire_some<C: Consensus>(
     }
     let proposed = proposer.propose(command::expire_due(&due)).await;
     took.record(began.elapsed());
+    if is_slow {
+        *slow_limit = next_limit(due.len(), began.elapsed());
+    }
     match proposed {
         // One command deletes only some of a hash's expired fields, so more may remain.
-        Ok(committed) => due.len() == EXPIRE_KEYS || removed(&committed.replies) >= EXPIRE_KEYS as u64,
+        Ok(committed) => due.len() == limit || removed(&committed.replies) >= EXPIRE_KEYS as u64,
         // The next cycle finds the keys again.
         Err(ProposeError::ShuttingDown | ProposeError::NoLeader) => false,
         Err(error) => {
@@ -74,6 +84,12 @@ async fn expire_some<C: Consensus>(
             false
         }
     }
+}
+
+/// The size of the next batch on a slow disk, given the last one.
+fn next_limit(keys: usize, took: Duration) -> usize {
+    let factor = EXPIRE_TIME.div_duration_f64(took).min(2.0);
+    ((keys as f64 * factor) as usize).clamp(MIN_EXPIRE_KEYS, EXPIRE_KEYS)
 }
 
 /// How many keys and fields were removed.
@@ -136,5 +152,16 @@ pub(super) async fn exit_on_core_failure(raft: Raft, stopping: Arc<AtomicBool>, 
     sleep(EXIT_DELAY).await;
     if !stopping.load(Ordering::Acquire) {
         failure::fail(format!("Raft has failed: {reason}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expiry_batch_follows_the_time_of_the_last_within_its_limits() {
+        let after = |(keys, halves): (usize, u32)| next_limit(keys, EXPIRE_TIME / 2 * halves);
+        assert_eq!([(200, 0), (200, 2), (200, 4), (200, 100), (300, 1)].map(after), [400, 200, 100, 64, 512]);
     }
 }

@@ -30,7 +30,7 @@ const FILE: &str = "replaces";
 /// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
 pub(super) const CORRUPT_MARKER: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-pub(crate) const MEMBER_FILES: [&str; 9] = [
+pub(crate) const MEMBER_FILES: [&str; 10] = [
     "identity",
     "log",
     EXTENT_FILE,
@@ -39,6 +39,7 @@ pub(crate) const MEMBER_FILES: [&str; 9] = [
     FILE,
     super::divergence::NOTE,
     crate::integrity::provenance::MARKER,
+    crate::integrity::bookmark::FILE,
     crate::node::founding::FILE,
 ];
 /// How long a seed has to complete the handshake.

@@ -15,6 +15,7 @@ use crate::network::message::{
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::state_machine::StoreSnapshotError;
+use crate::state_machine::incoming_files::IncomingFiles;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
@@ -90,6 +91,8 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn holds_committed(&self, entry: LogId);
     /// Creates a file to receive a snapshot into.
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
+    /// Where the files of a checkpoint are received, if the storage can use any.
+    fn incoming_files(&self) -> Option<IncomingFiles>;
     /// Verifies and stores a received snapshot before it is installed.
     fn keep_snapshot(
         &self,

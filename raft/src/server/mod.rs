@@ -7,6 +7,7 @@
 //! | [`rpc`] | handlers for replication, election and read index RPCs |
 //! | [`frames`] | serves those RPCs on an upgraded connection |
 //! | [`receive`] | receives snapshots |
+//! | [`spool`] | writes them to disk |
 //!
 //! | Path | Response |
 //! |---|---|
@@ -14,6 +15,7 @@
 //! | `/raft/append`, `/raft/vote`, `/raft/snapshot` | the Raft RPCs, passed to openraft |
 //! | `/raft/pre-vote` | whether this node would vote for the sender; changes nothing |
 //! | `/raft/snapshot/offset` | the bytes received of an interrupted snapshot transfer |
+//! | `/raft/snapshot/files` | the bytes received of each offered file, if this node's storage can use them |
 //! | `/raft/give-way` | one byte: 1 if this node has yielded to the vote in the body, which ends its leader's lease |
 //! | `/raft/elect` | empty; this node starts an election for the outgoing leader whose vote is in the body |
 //! | `/raft/confirm` | one byte: 1 if the vote in the body is this node's current vote; never waits for openraft |
@@ -38,6 +40,7 @@ mod frames;
 pub(crate) mod inbound;
 mod receive;
 mod rpc;
+mod spool;
 #[cfg(test)]
 mod tests;
 
@@ -58,7 +61,6 @@ use tls::Stream;
 use self::inbound::Inbound;
 use self::receive::{ReceiveError, Receiving};
 use crate::election::state::Elections;
-use crate::health::alarms::Kind;
 use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
@@ -132,7 +134,7 @@ impl Server {
         let serve = |stream, caller| Arc::clone(&self).serve(stream, caller);
         tokio::select! {
             () = gate::run(self.credentials.clone(), listener, serve) => {}
-            never = self.receiving.forget() => match never {},
+            never = self.receiving.forget(&self.node) => match never {},
         }
     }
 
@@ -219,10 +221,7 @@ impl Server {
                     () = self.credentials.ledger.until_fenced(sender) => return Err(fenced()),
                     received = self.receiving.receive(sender, node, body) => received,
                 };
-                if let Err(error @ ReceiveError::File(_)) = &received {
-                    node.alarms().raise(Kind::CatchUpFailed, error);
-                }
-                let (answer, is_led) = received?;
+                let (answer, is_led) = received.inspect_err(|error| error.report(node.alarms()))?;
                 if is_led {
                     // The leader sent no heartbeats during the transfer, so the transfer counts as one.
                     self.elections.leader_heard(&self.elections.taking());
@@ -230,6 +229,11 @@ impl Server {
                 Ok(answer)
             }
             path::SNAPSHOT_OFFSET => Ok(self.receiving.offset(sender, &small(body).await?)?),
+            path::SNAPSHOT_FILES => {
+                let offer = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
+                let accepted = self.receiving.offered(sender, &**node, offer).await;
+                Ok(wire::encode(&accepted.inspect_err(|error| error.report(node.alarms()))?).into())
+            }
             path::PROPOSE => {
                 let groups = wire::decode_groups(&read_body(body, self.max_body_bytes).await?)?;
                 Ok(wire::encode(&node.propose(sender, groups).await).into())

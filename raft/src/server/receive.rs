@@ -1,11 +1,9 @@
 //! Receives snapshots, one at a time. [`crate::network::snapshot`] describes the protocol.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use adapter::durable_file::WriteBack;
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -15,15 +13,15 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::inbound::{Inbound, OtherHistory};
+use super::spool::Spool;
 use crate::health::alarms::{Alarms, Kind};
-use crate::host::blocking_io;
+use crate::host::{blocking_io, spawn_blocking};
 use crate::network::body::Outgoing;
 use crate::network::snapshot::protocol::{
-    BUSY, DONE, Head, KEEP_ALIVE_INTERVAL, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH,
+    BUSY, DONE, Head, KEEP_ALIVE_INTERVAL, MAX_HEAD_BYTES, Offer, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::network::wire;
 use crate::report::logger::RaftLogger;
-use crate::state_machine::reserve::Reserve;
 use crate::types::{LogId, NodeId, SnapshotFile};
 
 /// A partial snapshot is discarded after this long without progress.
@@ -52,6 +50,15 @@ pub(crate) enum ReceiveError {
     Connection(#[from] hyper::Error),
 }
 
+impl ReceiveError {
+    /// Raises an alarm if this node is at fault.
+    pub(super) fn report(&self, alarms: &Alarms) {
+        if matches!(self, Self::File(_)) {
+            alarms.raise(Kind::CatchUpFailed, self);
+        }
+    }
+}
+
 /// Identifies a transfer, so that only the same file from the same sender is resumed.
 #[derive(PartialEq)]
 struct Identity {
@@ -75,9 +82,7 @@ impl Identity {
 /// A partially received snapshot.
 struct Partial {
     identity: Identity,
-    file: Box<SnapshotFile>,
-    /// Bytes that are in the file.
-    have: u64,
+    spool: Spool,
     /// The offset at which the sender last resumed.
     resumed_at: u64,
     began: Instant,
@@ -86,22 +91,48 @@ struct Partial {
 
 /// The current or interrupted snapshot transfer, if any.
 #[derive(Default)]
-pub(crate) struct Receiving(Mutex<Option<Partial>>);
+pub(crate) struct Receiving {
+    partial: Mutex<Option<Partial>>,
+    /// The last snapshot was unusable. Its files may be corrupt, or of another version of the storage.
+    needs_stream: Arc<AtomicBool>,
+}
 
 impl Receiving {
+    /// Returns the number of bytes received of each offered file, or `None` to ask for the stream.
+    pub(crate) async fn offered(
+        &self,
+        sender: NodeId,
+        node: &dyn Inbound,
+        Offer { head, format, files }: Offer,
+    ) -> Result<Option<Vec<u64>>, ReceiveError> {
+        let is_wanted = head.vote >= node.vote() && !self.needs_stream.load(Ordering::Acquire);
+        let Some(incoming) = node.incoming_files().filter(|incoming| is_wanted && incoming.format == format)
+        else {
+            return Ok(None);
+        };
+        let mut partial = self.partial.try_lock().map_err(|_| ReceiveError::Busy)?;
+        *partial = None;
+        let (spool, arrived) = blocking_io(move || {
+            let arrived = incoming.accept(sender, &files)?;
+            Ok((Spool::of_files(incoming, &files, &arrived), arrived))
+        })
+        .await?;
+        partial.insert(Partial::new(Identity::of(sender, &head), spool)).resume();
+        Ok(Some(arrived))
+    }
+
     /// Returns the number of bytes received of the snapshot that `request` describes.
     pub(crate) fn offset(&self, sender: NodeId, request: &[u8]) -> Result<Outgoing, ReceiveError> {
         let head: Head = wire::decode(request)?;
-        let mut partial = self.0.try_lock().map_err(|_| ReceiveError::Busy)?;
+        let mut partial = self.partial.try_lock().map_err(|_| ReceiveError::Busy)?;
         let from = have(&partial, &Identity::of(sender, &head));
         if let Some(partial) = partial.as_mut().filter(|_| from > 0) {
-            (partial.resumed_at, partial.moved) = (from, Instant::now());
-            tracing::info!(snapshot = %head.meta.snapshot_id, from, "resuming a snapshot transfer");
+            partial.resume();
         }
         Ok(wire::encode(&from).into())
     }
 
-    /// Writes the snapshot in a request body to a file and starts installing it. Returns the response body, which ends
+    /// Writes the snapshot in a request body to disk and starts installing it. Returns the response body, which ends
     /// with the installation, and whether this node still accepts the sender as leader.
     pub(crate) async fn receive(
         &self,
@@ -110,7 +141,7 @@ impl Receiving {
         mut body: Incoming,
     ) -> Result<(Outgoing, bool), ReceiveError> {
         let current = node.vote();
-        let mut partial = self.0.try_lock().map_err(|_| ReceiveError::Busy)?;
+        let mut partial = self.partial.try_lock().map_err(|_| ReceiveError::Busy)?;
         let (head, rest) = read_head(&mut body).await?;
         if head.vote < current {
             return Ok((finished(&SnapshotResponse::new(current)), false));
@@ -121,21 +152,17 @@ impl Receiving {
         node.check_history(head.vote, &mut head.meta.last_log_id.into_iter())?;
         let identity = Identity::of(sender, &head);
         let have = have(&partial, &identity);
-        if head.from != 0 && head.from != have {
+        let is_offered =
+            partial.as_ref().is_some_and(|known| known.identity == identity && known.spool.has_files());
+        let is_new = head.from == 0 && !is_offered;
+        if !is_new && head.from != have {
             return Err(ReceiveError::OtherOffset { have, from: head.from });
         }
-        if head.from == 0 {
+        if is_new {
             // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
-            let file = node.incoming_snapshot()?;
-            *partial = Some(Partial {
-                identity,
-                file,
-                have: 0,
-                resumed_at: 0,
-                began: Instant::now(),
-                moved: Instant::now(),
-            });
+            discard_files(&**node).await;
+            *partial = Some(Partial::new(identity, Spool::of_stream(node.incoming_snapshot()?)));
         }
         if let Some(partial) = partial.as_mut() {
             partial.write(head.bytes, rest, &mut body, node.alarms()).await?;
@@ -144,33 +171,56 @@ impl Receiving {
             let current = node.vote();
             return Ok((finished(&SnapshotResponse::new(current)), head.vote >= current));
         }
-        let Some(Partial { file, resumed_at, .. }) = partial.take() else { return Err(ReceiveError::Busy) };
+        let Some(Partial { spool, resumed_at, .. }) = partial.take() else { return Err(ReceiveError::Busy) };
+        let file = spool.finish().await?;
         metrics::counter!("raft_proxy_snapshot_received_total").increment(1);
         metrics::counter!("raft_proxy_snapshot_received_bytes_total").increment(head.bytes - resumed_at);
         RaftLogger::of(node.raft()).snapshot_received(head.meta.last_log_id, head.bytes);
         // A new leader may have been elected during the transfer.
         let is_led = head.vote >= node.vote();
-        Ok((install(Arc::clone(node), head, file), is_led))
+        Ok((install(Arc::clone(node), head, file, Arc::clone(&self.needs_stream)), is_led))
     }
 
     /// Periodically discards an abandoned partial snapshot. Never returns.
-    pub(crate) async fn forget(&self) -> std::convert::Infallible {
+    pub(crate) async fn forget(&self, node: &OnceLock<Arc<dyn Inbound>>) -> std::convert::Infallible {
+        // An earlier process may have left files.
+        sleep(KEPT_FOR).await;
         loop {
-            sleep(KEPT_FOR / 10).await;
-            if let Ok(mut partial) = self.0.try_lock()
-                && partial.as_ref().is_some_and(|partial| partial.moved.elapsed() > KEPT_FOR)
+            if let Some(node) = node.get()
+                && let Ok(mut partial) = self.partial.try_lock()
+                && partial.as_ref().is_none_or(|partial| partial.moved.elapsed() > KEPT_FOR)
             {
                 *partial = None;
+                discard_files(&**node).await;
             }
+            sleep(KEPT_FOR / 10).await;
         }
     }
 }
 
 fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
-    partial.as_ref().filter(|partial| partial.identity == *identity).map_or(0, |partial| partial.have)
+    partial.as_ref().filter(|partial| partial.identity == *identity).map_or(0, |partial| partial.spool.have)
+}
+
+/// Removes the files that have arrived of a checkpoint.
+async fn discard_files(node: &dyn Inbound) {
+    if let Some(incoming) = node.incoming_files() {
+        drop(spawn_blocking(move || incoming.discard()).await);
+    }
 }
 
 impl Partial {
+    fn new(identity: Identity, spool: Spool) -> Self {
+        Self { identity, spool, resumed_at: 0, began: Instant::now(), moved: Instant::now() }
+    }
+
+    fn resume(&mut self) {
+        (self.resumed_at, self.moved) = (self.spool.have, Instant::now());
+        if self.resumed_at > 0 {
+            tracing::info!(snapshot = %self.identity.snapshot_id, from = self.resumed_at, "resuming a snapshot transfer");
+        }
+    }
+
     /// Writes a request body that belongs to a stream of `expected` bytes. The written data is kept if the transfer
     /// fails or is cancelled.
     async fn write(
@@ -180,22 +230,14 @@ impl Partial {
         body: &mut Incoming,
         alarms: &Alarms,
     ) -> Result<(), ReceiveError> {
-        let path = self.file.path.clone();
-        let mut file = blocking_io(move || File::options().write(true).open(path)).await?;
-        let (mut next, mut write_back) = (Some(rest), WriteBack::behind(self.have));
-        let mut reserve = Reserve::beside(&self.file.path);
+        let mut next = Some(rest);
         while let Some(data) = next {
-            let have = self.have + data.len() as u64;
+            let have = self.spool.have + data.len() as u64;
             if have > expected {
                 return Err(wire::Malformed("a snapshot longer than its header declares".to_owned()).into());
             }
-            reserve.admit(data.len())?;
-            // A write in flight when its transfer was interrupted may have gone past `have`. It wrote the same bytes as
-            // this one.
-            let offset = self.have;
-            file = blocking_io(move || file.write_all_at(&data, offset).map(|()| file)).await?;
-            write_back.reached(&file, have);
-            (self.have, self.moved) = (have, Instant::now());
+            self.spool.write(data).await?;
+            self.moved = Instant::now();
             if self.began.elapsed() >= SHOWN_AFTER {
                 let total = if expected == UNKNOWN_LENGTH {
                     String::new()
@@ -209,16 +251,20 @@ impl Partial {
         if expected == UNKNOWN_LENGTH {
             return Ok(());
         }
-        if self.have != expected {
-            return Err(ReceiveError::Short { have: self.have, expected });
+        if self.spool.have != expected {
+            return Err(ReceiveError::Short { have: self.spool.have, expected });
         }
-        blocking_io(move || file.sync_all()).await?;
         Ok(())
     }
 }
 
 /// Stores and installs the snapshot in a task. The returned body carries keep-alive bytes until that finishes.
-fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgoing {
+fn install(
+    node: Arc<dyn Inbound>,
+    head: Head,
+    file: Box<SnapshotFile>,
+    has_failed: Arc<AtomicBool>,
+) -> Outgoing {
     let (signs, source) = mpsc::channel(1);
     crate::spawn(async move {
         let install = async {
@@ -242,6 +288,7 @@ fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgo
             }
         };
         node.alarms().clear(Kind::CatchingUp);
+        has_failed.store(installed.is_err(), Ordering::Release);
         match installed {
             Ok(response) => {
                 node.alarms().clear(Kind::CatchUpFailed);

@@ -137,6 +137,9 @@ impl Inbound for StubNode {
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
         unimplemented!()
     }
+    fn incoming_files(&self) -> Option<crate::state_machine::incoming_files::IncomingFiles> {
+        None
+    }
     fn keep_snapshot(
         &self,
         _: Box<SnapshotFile>,

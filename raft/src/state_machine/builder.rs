@@ -128,36 +128,12 @@ impl SnapshotBuilder {
             }
         }
         let shared = Arc::clone(&self.shared);
-        host::spawn_blocking(move || {
-            checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
-            publish(&shared, &mark, directory, changes, began, epoch)
-        })
-        .await?
+        host::spawn_blocking(move || publish(&shared, &mark, directory, changes, began, epoch)).await?
     }
 
-    async fn relink(&self) -> Result<(), BuildError> {
-        let (shared, epoch) = (Arc::clone(&self.shared), self.shared.quarantine.epoch());
-        let (mark, directory) = self.link_files().await?;
-        host::spawn_blocking(move || {
-            checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
-            let is_sound = !shared.quarantine.is_active() && shared.quarantine.epoch() == epoch;
-            if is_sound && mark.upload.is_none() {
-                shared.files.publish(&files::meta(&mark), directory)?;
-            }
-            Ok(())
-        })
-        .await?
-    }
-
-    /// Creates an unpublished checkpoint of what the storage has flushed.
     async fn link_files(&self) -> Result<(AppliedMetadata, SnapshotFile), BuildError> {
         let shared = Arc::clone(&self.shared);
-        host::spawn_blocking(move || {
-            let directory = shared.files.unfinished_checkpoint();
-            let applied = shared.adapter.checkpoint(&directory.path)?;
-            Ok((AppliedMetadata::of(&applied.position)?, directory))
-        })
-        .await?
+        Ok(host::spawn_blocking(move || shared.link_files()).await??)
     }
 
     async fn dump(&self, epoch: u64) -> Result<(Meta, SnapshotFile), BuildError> {
@@ -195,10 +171,37 @@ impl SnapshotStore {
     /// compacted since. A regular snapshot begins with a flush, which may need that very space. openraft is not told, so
     /// the log stays.
     pub(crate) async fn relink(&self) {
-        let builder = SnapshotBuilder { shared: Arc::clone(&self.shared) };
-        if let Err(error) = builder.relink().await {
+        let (shared, epoch) = (Arc::clone(&self.shared), self.shared.quarantine.epoch());
+        let relink = move || shared.link_files().and_then(|(mark, copy)| shared.renew(&mark, copy, epoch));
+        if let Ok(Err(error)) = host::spawn_blocking(relink).await {
             tracing::debug!(%error, "cannot renew the checkpoint");
         }
+    }
+}
+
+impl Machine {
+    /// Creates an unpublished checkpoint of what the storage has flushed. Blocking.
+    pub(super) fn link_files(&self) -> Result<(AppliedMetadata, SnapshotFile), adapter::StorageError> {
+        let directory = self.files.unfinished_checkpoint();
+        let mark = AppliedMetadata::of(&self.adapter.checkpoint(&directory.path)?.position);
+        checkpoints::label(&directory.path, self)
+            .map_err(adapter::StorageError::io("create a checkpoint"))?;
+        Ok((mark.map_err(adapter::StorageError::engine("create a checkpoint"))?, directory))
+    }
+
+    /// Publishes a checkpoint from the quarantine's `epoch`, if it can be a snapshot. Blocking.
+    pub(super) fn renew(
+        &self,
+        mark: &AppliedMetadata,
+        checkpoint: SnapshotFile,
+        epoch: u64,
+    ) -> Result<(), adapter::StorageError> {
+        if self.quarantine.is_active() || self.quarantine.epoch() != epoch || mark.upload.is_some() {
+            return Ok(());
+        }
+        self.files
+            .publish(&files::meta(mark), checkpoint)
+            .map_err(adapter::StorageError::io("keep a checkpoint"))
     }
 }
 

@@ -13,10 +13,13 @@ use bytes::{Buf, Bytes};
 
 use super::applied_metadata::AppliedMetadata;
 use super::files;
+use super::machine::Machine;
 use crate::types::SnapshotFile;
 
 /// The file in a checkpoint that names its cluster.
 const CLUSTER_ID: &str = "cluster.id";
+/// The file that names its format, if other nodes can use its files.
+const FORMAT: &str = "format";
 /// How many writes the generating thread may run ahead of the reader. Each is at most one block of the stream.
 const QUEUED_WRITES: usize = 8;
 
@@ -28,6 +31,19 @@ pub(super) fn cluster_id(checkpoint: &Path) -> io::Result<Vec<u8>> {
 /// Durably sets a checkpoint's cluster ID.
 pub(crate) fn set_cluster_id(checkpoint: &Path, cluster_id: &[u8]) -> io::Result<()> {
     durable_file::write(&checkpoint.join(CLUSTER_ID), cluster_id)
+}
+
+/// The [format](adapter::Adapter::checkpoint_format) of a checkpoint, if it has one.
+pub(crate) fn format(checkpoint: &Path) -> Option<String> {
+    fs::read_to_string(checkpoint.join(FORMAT)).ok()
+}
+
+/// Durably records the cluster and the format in a new checkpoint.
+pub(super) fn label(checkpoint: &Path, shared: &Machine) -> io::Result<()> {
+    if let Some(format) = shared.adapter.checkpoint_format() {
+        durable_file::write(&checkpoint.join(FORMAT), format.as_bytes())?;
+    }
+    set_cluster_id(checkpoint, &shared.cluster_id)
 }
 
 /// The snapshot stream of a checkpoint. It stays readable when the checkpoint is replaced. Blocking, as are its reads.
@@ -48,7 +64,7 @@ pub(crate) fn stream(checkpoint: &Path) -> io::Result<impl Read + Send + use<>> 
 
 /// Links a checkpoint's files into a temporary directory. A checkpoint is renamed before it is removed, so this
 /// either gets all files or fails.
-fn link(checkpoint: &Path) -> io::Result<SnapshotFile> {
+pub(crate) fn link(checkpoint: &Path) -> io::Result<SnapshotFile> {
     let paths = files::list(checkpoint)?;
     let links = files::scratch(checkpoint.parent().unwrap_or(checkpoint));
     fs::create_dir(&links.path)?;

@@ -7,8 +7,9 @@
 //! | `<index>-<term>-<random>.checkpoint/` | a [checkpoint](super::checkpoints), with its log id and membership inside |
 //! | `*.tmp` | being written, read or removed |
 //! | `incoming-<n>` | being received |
+//! | `incoming-files/` | the [files of a checkpoint](super::incoming_files) that are being received |
 //!
-//! Unfinished files left by a crash are removed when the directory is opened.
+//! All other unfinished files left by a crash are removed when the directory is opened.
 
 use std::fs::File;
 use std::io;
@@ -36,7 +37,7 @@ pub(crate) type Meta = SnapshotMeta<NodeId, Peer>;
 
 /// The open snapshots directory.
 pub(crate) struct Files {
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
     received: AtomicU64,
     /// The newest snapshot, and where it is.
     current: Mutex<Option<(Meta, PathBuf)>>,
@@ -210,7 +211,7 @@ pub(super) fn scratch(directory: &Path) -> SnapshotFile {
 }
 
 /// Durably renames a snapshot for removal, so that a half-removed checkpoint is never taken for a whole one.
-fn retire(path: &Path) -> io::Result<SnapshotFile> {
+pub(super) fn retire(path: &Path) -> io::Result<SnapshotFile> {
     let retired = scratch(path.parent().unwrap_or(path));
     durable_file::rename(path, &retired.path)?;
     Ok(retired)

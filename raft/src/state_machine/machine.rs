@@ -42,7 +42,7 @@ pub(crate) struct Machine {
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
     pub(super) checkpointer: Arc<Checkpointer>,
     pub(crate) files: Files,
-    /// Whether the storage can create checkpoints in the snapshots directory.
+    /// Whether the storage can create checkpoints in the snapshots directory without preparation.
     pub(super) can_checkpoint: bool,
     pub(crate) log: LogReader,
     pub(super) logger: RaftLogger,
@@ -78,7 +78,19 @@ impl Machine {
 
     /// Whether the next snapshot is a checkpoint. Otherwise it is a full dump.
     pub(super) fn uses_checkpoints(&self) -> bool {
-        let version = AppliedMetadata::of(&self.adapter.applied().position).map(|mark| mark.version);
-        self.can_checkpoint && version.is_ok_and(|version| version >= version::WITH_CHECKPOINTS)
+        self.has_checkpoints() && self.has_version(version::WITH_CHECKPOINTS)
+    }
+
+    pub(super) fn has_checkpoints(&self) -> bool {
+        self.can_checkpoint || self.adapter.has_prepared_checkpoints()
+    }
+
+    pub(super) fn has_version(&self, version: u16) -> bool {
+        AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|mark| mark.version >= version)
+    }
+
+    /// The format of the checkpoints whose files the storage can use as they are.
+    pub(super) fn checkpoint_format(&self) -> Option<&'static str> {
+        self.adapter.checkpoint_format().filter(|_| self.can_checkpoint)
     }
 }

@@ -17,6 +17,7 @@
 //! | [`attempts`] | retries of failed snapshot work |
 //! | [`reserve`] | disk space that snapshots leave free for the log |
 //! | [`checkpoints`] | snapshots that share the engine's files, and their streams |
+//! | [`incoming_files`] | the files of a peer's checkpoint while they arrive |
 //! | [`snapshot_store`] | stores a received snapshot before it is installed |
 //! | [`replay`] | applies archived entries outside any cluster |
 //! | [`verify`] | checks the snapshot and the storage for corruption |
@@ -35,6 +36,7 @@ pub(crate) mod chunk_assembler;
 mod digests;
 pub(crate) mod files;
 pub(crate) mod history;
+pub(crate) mod incoming_files;
 pub(crate) mod machine;
 pub(crate) mod prepared;
 pub(crate) mod replay;
@@ -47,7 +49,6 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
@@ -279,22 +280,28 @@ impl KiwiStateMachine {
         Arc::clone(&self.shared.checkpointer)
     }
 
-    /// Installs the stream of the snapshot at `path`. A failure leaves the old content, so a full disk is waited out.
-    async fn install(
-        &self,
-        mut stream: Box<dyn Read + Send>,
-        path: &Path,
-    ) -> Result<Applied, adapter::StorageError> {
+    /// Installs the snapshot at `path`. A failure leaves the old content, so a full disk is waited out.
+    async fn install(&self, path: &Path) -> Result<Applied, adapter::StorageError> {
+        let Machine { adapter, cluster_id, .. } = &*self.shared;
+        let is_own_format = self
+            .shared
+            .checkpoint_format()
+            .is_some_and(|own| checkpoints::format(path).as_deref() == Some(own));
         let mut failures = 0;
         loop {
             if self.shared.quarantine.is_suspended() {
                 // The repair installs the newest snapshot.
-                let applied = adapter::snapshot::read_header(&mut stream)?.applied;
-                self.shared.adapter.listeners().skipped_to(applied.position.index);
+                let applied = adapter::snapshot::read_header(&mut stream::open(path, cluster_id)?)?.applied;
+                adapter.listeners().skipped_to(applied.position.index);
                 return Ok(applied);
             }
             let began = Instant::now();
-            match self.shared.adapter.install(stream).await {
+            let installed = if is_own_format {
+                adapter.install_checkpoint(path).await
+            } else {
+                adapter.install(stream::open(path, cluster_id)?).await
+            };
+            match installed {
                 Err(error @ adapter::StorageError::DiskFull(_)) => {
                     self.shared.alarms.raise(Kind::CatchUpFailed, error)
                 }
@@ -305,7 +312,6 @@ impl KiwiStateMachine {
             }
             failures += 1;
             tokio::time::sleep(attempts::pause(failures, began.elapsed())).await;
-            stream = stream::open(path, &self.shared.cluster_id)?;
         }
     }
 }
@@ -382,15 +388,14 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let turn = Arc::clone(&self.shared.turn);
         let _turn = turn.lock().await;
         let began = Instant::now();
-        let stream = stream::open(&snapshot.path, &self.shared.cluster_id);
-        let stream = stream.map_err(|error| failed(AnyError::new(&error)))?;
+        let checked = stream::check(&snapshot.path, &self.shared.cluster_id);
+        checked.map_err(|error| failed(AnyError::new(&error)))?;
         let synced = std::fs::File::open(&snapshot.path).and_then(|file| file.sync_all());
         synced.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
         self.shared.digests.forget();
         self.shared.effects.forget_upto(u64::MAX);
-        let installed =
-            self.install(stream, &snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
+        let installed = self.install(&snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark =
             AppliedMetadata::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
         if mark.applied != meta.last_log_id {

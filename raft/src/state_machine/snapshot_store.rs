@@ -13,6 +13,7 @@ use adapter::snapshot::survey;
 use tokio::sync::watch;
 
 use super::applied_metadata::{AppliedMetadata, MarkError};
+use super::incoming_files::IncomingFiles;
 use super::machine::Machine;
 use super::{files, stream};
 use crate::host;
@@ -38,6 +39,17 @@ pub(crate) enum StoreSnapshotError {
 pub(crate) fn verified_mark(path: &Path, cluster_id: &[u8]) -> Result<AppliedMetadata, StoreSnapshotError> {
     let mark = AppliedMetadata::of(&survey(stream::open(path, cluster_id)?)?.header.applied.position)?;
     crate::version::check(mark.version)?;
+    Ok(mark)
+}
+
+/// Like [`verified_mark`], for the files of a peer's checkpoint, which it also syncs.
+fn verified_files(path: &Path, cluster_id: &[u8]) -> Result<AppliedMetadata, StoreSnapshotError> {
+    stream::check(path, cluster_id)?;
+    let content = adapter::open_checkpoint(path)?;
+    let mark = AppliedMetadata::of(&content.applied().position)?;
+    crate::version::check(mark.version)?;
+    content.verify(None)?;
+    files::list(path)?.iter().try_for_each(|file| std::fs::File::open(file)?.sync_all())?;
     Ok(mark)
 }
 
@@ -69,6 +81,18 @@ impl SnapshotStore {
     /// Creates a file to receive a snapshot into. Unlike a failure inside openraft, an error does not stop the node.
     pub(crate) fn incoming(&self) -> std::io::Result<Box<SnapshotFile>> {
         self.shared.files.incoming().map(Box::new)
+    }
+
+    /// Where the files of a peer's checkpoint are received, if the storage can use any.
+    pub(crate) fn incoming_files(&self) -> Option<IncomingFiles> {
+        Some(IncomingFiles::new(&self.shared.files.directory, self.shared.checkpoint_format()?))
+    }
+
+    /// See [`adapter::Adapter::prepare_checkpoints`]. Blocking.
+    pub(crate) fn prepare_checkpoints(&self, min_bytes: u64) {
+        if !self.shared.can_checkpoint && self.shared.has_version(crate::version::WITH_VALUE_ARCHIVE) {
+            self.shared.adapter.prepare_checkpoints(&self.shared.files.directory, min_bytes);
+        }
     }
 
     /// Retries a failed snapshot build immediately. The receiver changes at the next failure.
@@ -116,8 +140,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Verifies a synced file and publishes it as the newest snapshot, unless one at least as new exists. Returns the
-    /// file at its final path.
+    /// Verifies a synced stream or a checkpoint, and publishes it as the newest snapshot, unless one at least as new
+    /// exists. Returns the file at its final path.
     pub(crate) async fn keep(
         &self,
         file: Box<SnapshotFile>,
@@ -125,7 +149,8 @@ impl SnapshotStore {
         let shared = Arc::clone(&self.shared);
         shared.taken.fetch_add(1, Ordering::AcqRel);
         host::spawn_blocking(move || {
-            let mark = verified_mark(&file.path, &shared.cluster_id)?;
+            let verify = if file.path.is_dir() { verified_files } else { verified_mark };
+            let mark = verify(&file.path, &shared.cluster_id)?;
             let newest = shared.files.newest().and_then(|(meta, _)| meta.last_log_id);
             if newest >= mark.applied {
                 return Ok(file);

@@ -3,8 +3,8 @@
 use std::io::{self, Read};
 use std::path::Path;
 
-use adapter::StorageError;
 use adapter::snapshot::survey;
+use adapter::{StorageError, open_checkpoint};
 
 use super::snapshot_store::SnapshotStore;
 use super::{checkpoints, files, stream};
@@ -32,14 +32,30 @@ impl SnapshotStore {
     /// Reads the storage's files and describes any corruption. Prefers a checkpoint, which bypasses the storage's caches.
     /// Blocking.
     pub(crate) fn verify_storage(&self, mut pace: impl FnMut(usize)) -> Option<String> {
-        if !self.shared.can_checkpoint {
+        if !self.shared.has_checkpoints() {
             return corrupt(self.shared.adapter.scrub(&mut pace).err()?, None);
         }
-        let copy = self.shared.files.unfinished_checkpoint();
-        let read = self.shared.adapter.checkpoint(&copy.path).and_then(|_| {
-            let stream = checkpoints::set_cluster_id(&copy.path, &self.shared.cluster_id)
-                .and_then(|()| checkpoints::stream(&copy.path));
-            survey(Paced(stream.map_err(StorageError::engine("open a checkpoint"))?, pace))
+        let read = self.shared.link_files().and_then(|(_, copy)| {
+            let stream =
+                checkpoints::stream(&copy.path).map_err(StorageError::engine("open a checkpoint"))?;
+            survey(Paced(stream, pace))
+        });
+        corrupt(read.err()?, None)
+    }
+
+    /// Whether [`Self::verify_shared_files`] covers both the storage and the snapshot.
+    pub(crate) fn shares_files(&self) -> bool {
+        self.shared.uses_checkpoints()
+            && self.shared.files.newest().is_none_or(|(_, snapshot)| files::is_checkpoint(&snapshot.path))
+    }
+
+    /// Reads each file of the storage once, and describes any corruption. These files then replace the snapshot, so that
+    /// its own need not be read. Blocking.
+    pub(crate) fn verify_shared_files(&self, mut pace: impl FnMut(usize) + Send) -> Option<String> {
+        let (shared, epoch) = (&self.shared, self.shared.quarantine.epoch());
+        let read = shared.link_files().and_then(|(mark, copy)| {
+            open_checkpoint(&copy.path)?.verify(Some(&mut pace))?;
+            shared.files.newest().map_or(Ok(()), |_| shared.renew(&mark, copy, epoch))
         });
         corrupt(read.err()?, None)
     }

@@ -106,6 +106,14 @@ impl Cluster {
         }
     }
 
+    /// One series of a node's metrics, named without `raft_proxy_`.
+    pub fn metric(&self, index: usize, name: &str) -> f64 {
+        let (scrape, prefix) =
+            (crate::http::get(self.http(index), "/metrics").body, format!("raft_proxy_{name} "));
+        let value = scrape.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.unwrap_or_else(|| panic!("there is no metric {name}")).parse().unwrap()
+    }
+
     /// One field of a node's `RAFT.BACKEND` reply.
     pub fn backend(&self, index: usize, name: &str) -> String {
         let mut told: HashMap<String, redis::Value> = ask(&mut self.connect(index), "RAFT.BACKEND").unwrap();

@@ -50,3 +50,10 @@ pub fn sleeps(pid: u32, name: &str) -> f64 {
         threads.filter_map(|thread| std::fs::read_to_string(thread.unwrap().path().join("status")).ok());
     statuses.filter_map(of).sum()
 }
+
+/// The bytes that a process has read from files and written to them, cached or not.
+pub fn file_bytes(pid: u32) -> [u64; 2] {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap();
+    ["rchar: ", "wchar: "]
+        .map(|name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap())
+}

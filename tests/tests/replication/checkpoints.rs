@@ -25,7 +25,7 @@ fn create_snapshot(cluster: &Cluster, index: usize) {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn a_follower_catches_up_from_a_checkpoint_and_does_not_keep_the_dump() {
+fn a_follower_catches_up_from_a_checkpoint_and_keeps_no_second_copy() {
     let settings = [("raft.snapshot_log_bytes", "4MiB"), ("raft.keep_entries", "2")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
     cluster.wait_for_newest_version();
@@ -50,7 +50,7 @@ fn a_follower_catches_up_from_a_checkpoint_and_does_not_keep_the_dump() {
         wait_for("only a checkpoint is left", || has_only_a_checkpoint(&cluster, index));
     }
 
-    // The renewed snapshot is complete.
+    // The received snapshot is complete.
     cluster.kill(away);
     std::fs::remove_dir_all(cluster.nodes[away].dir.join("data/data")).unwrap();
     cluster.launch(away);

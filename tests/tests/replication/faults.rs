@@ -223,16 +223,17 @@ fn elect_beside_one_that_lacks_entries(engine: Engine) {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn an_interrupted_snapshot_transfer_resumes() {
+fn an_interrupted_snapshot_stream_resumes() {
     // No election while the link is cut.
     let settings = [
         ("raft.election_timeout_min", "4s"),
         ("raft.election_timeout_max", "5s"),
         ("raft.keep_entries", "2"),
     ];
-    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
-    let leader = cluster.leader();
-    let away = (leader + 1) % 3;
+    let mut cluster =
+        Cluster::start_linked(&[Engine::Embedded, Engine::Embedded, Engine::StandIn], &settings);
+    let away = 2;
+    let leader = cluster.leader_other_than(away);
     cluster.kill(away);
     let before = cluster.status(leader).unwrap().last_log;
     fill_with_noise(&mut cluster.connect(leader), 24);

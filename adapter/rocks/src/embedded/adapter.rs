@@ -1,5 +1,7 @@
 //! The adapter: applies runs to the store, runs read commands on views, takes and installs snapshots.
 
+mod install;
+
 use std::io::Read;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -10,9 +12,9 @@ use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 pub use adapter_api::blocking;
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
-use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, following};
+use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 use adapter_api::slow_reads::{self, Attempt};
-use adapter_api::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into};
+use adapter_api::snapshot::{Digest, DigestBuilder};
 use adapter_api::{
     Adapter, Applied, EngineStats, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
     Speculating, failpoint,
@@ -35,12 +37,12 @@ use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage, unless_disk_full};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::dirty_log::DirtySet;
 use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
 use crate::embedded::offload::flush_batch::FlushBatch;
 use crate::embedded::offload::remote::RemoteValues;
-use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, complete, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
 use crate::embedded::recount::Recounter;
@@ -102,8 +104,7 @@ impl EmbeddedAdapter {
     fn open_with(dir: &Path, setup: Setup) -> Result<Self, OpenError> {
         let (data_dir, generation) = DataDir::open(dir, setup)?;
         let Generation { number, store } = generation;
-        let following = storage(following::stored(&View::short(&store, 0, ViewBudget::Unhurried)));
-        store.set_following(following.map_err(OpenError::Storage)?);
+        install::load_following(&store)?;
         let writer = Mutex::new(Writer::new(data_dir, number));
         let (store, writer) = (Arc::new(ArcSwap::new(store.share())), Arc::new(writer));
         let (sweeper, reclaimer) = (Sweeper::default(), Arc::<Reclaimer>::default());
@@ -121,9 +122,7 @@ impl EmbeddedAdapter {
             waiting: Waiting::default(),
             listeners: Listeners::default(),
         };
-        if !adapter.store.load().state().databases.dropped().is_empty() {
-            adapter.start_sweeping();
-        }
+        adapter.resume_sweeping();
         Ok(adapter)
     }
 
@@ -199,6 +198,12 @@ impl EmbeddedAdapter {
             unless_disk_full(writer.start_background_write(&store))?;
         }
         Ok(Some(replies))
+    }
+
+    fn resume_sweeping(&self) {
+        if !self.store.load().state().databases.dropped().is_empty() {
+            self.start_sweeping();
+        }
     }
 
     /// Starts deleting the keys of flushed databases in the background. The caller must exclude concurrent runs.
@@ -280,6 +285,13 @@ impl EmbeddedAdapter {
         Ok(())
     }
 
+    /// Removes some unused values from the archive, if a pass is due or running. Returns whether the pass goes on.
+    pub(crate) fn prune_archive(&self, store: &Store) -> Result<bool, StorageError> {
+        let Some(removed) = store.prune_archive()? else { return Ok(true) };
+        self.reclaimer.count_evicted(removed);
+        Ok(false)
+    }
+
     /// Frees the disk space of evicted values in the background, if that is worth a compaction.
     pub(crate) fn reclaim_evicted(&self) {
         if self.reclaimer.has_much_evicted(|| self.store.load().content_bytes()) {
@@ -296,39 +308,6 @@ impl EmbeddedAdapter {
     /// The current generation.
     pub(crate) fn store(&self) -> Arc<Store> {
         self.store.load_full()
-    }
-
-    pub(crate) fn install_stream(&self, stream: impl Read) -> Result<Applied, StorageError> {
-        let mut writer = self.lock_writer();
-        let next = writer
-            .data_dir
-            .create_next(writer.generation)
-            .map_err(OpenError::during("install a snapshot"))?;
-        let applied = match fill(&next.store, stream) {
-            Ok(applied) => applied,
-            Err(error) => {
-                next.store.remove_when_closed();
-                return Err(error);
-            }
-        };
-        if next.store.dirty_log().is_some() {
-            let refill = Some(Refill::default());
-            let before = match self.store.load().worker_state() {
-                // Without its state, the worker reclaims the remote storage.
-                Err(StorageError::Corrupt(_)) => WorkerState::default(),
-                before => before?,
-            };
-            next.store.set_worker_state(&WorkerState { in_flight: true, lost: false, refill, ..before })?;
-        }
-        failpoint::reached("install-filled");
-        writer.data_dir.switch_to(next.number).map_err(OpenError::during("install a snapshot"))?;
-        failpoint::reached("install-switched");
-        writer.switch_to(next.number);
-        self.upkeep.serve(&next.store);
-        let old = self.store.swap(next.store.share());
-        old.remove_when_closed();
-        self.listeners.replaced(applied.position.index);
-        Ok(applied)
     }
 
     /// The store, for direct changes.
@@ -353,23 +332,6 @@ fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
     let called = scripting::called(args);
     // A script and the number of its keys precede them.
     called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
-}
-
-/// Loads a snapshot stream into an empty store and flushes it.
-fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
-    let mut reader = SnapshotReader::new(stream)?;
-    let applied = reader.header().applied.clone();
-    let mut txn = Txn::load(store);
-    if reader.header().version >= Version::WithOrder {
-        txn.source.extend_format();
-    }
-    load_into(&mut txn, &mut reader)?;
-    failpoint::reached("install-loaded");
-    txn.source.following = storage(following::stored(&txn))?;
-    txn.advance(applied.now_ms);
-    txn.commit(applied.position.clone())?;
-    store.flush()?;
-    Ok(applied)
 }
 
 /// Runs `work` inline for a short run, which is cheaper than moving off the async worker thread.
@@ -500,6 +462,14 @@ impl Adapter for EmbeddedAdapter {
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
         blocking(|| self.install_stream(stream))
+    }
+
+    fn checkpoint_format(&self) -> Option<&'static str> {
+        Some(checkpoint::FORMAT)
+    }
+
+    async fn install_checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
+        blocking(|| self.install_files(path))
     }
 
     async fn digest(&self) -> Result<(Position, Digest), StorageError> {

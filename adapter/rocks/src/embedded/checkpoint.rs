@@ -5,24 +5,23 @@
 //! database: it survives their deletion, but not their corruption.
 
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 use adapter_api::error::StorageError;
-use adapter_api::keyspace::Direction;
 use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
-use adapter_api::{Applied, Snapshot};
+use adapter_api::{Applied, Snapshot, durable_file};
 use conf::Storage;
 use rocksdb::checkpoint::Checkpoint;
 
-use super::db::key_range::KeyRange;
-use super::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::{Access, Log, Setup, Store};
 use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::snapshot::scan_content;
 
+/// Nodes with the same format exchange the files of checkpoints.
+pub(super) const FORMAT: &str = "embedded-4";
 /// The size of each cache of an open checkpoint. It is read once, mostly in order.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
 /// The files that an open checkpoint keeps open.
@@ -41,27 +40,41 @@ pub(super) fn is_possible(store: &Store, directory: &Path) -> bool {
 
 /// Durably creates a checkpoint of what the store has flushed, in the new directory `path`.
 pub(super) fn create(store: &Store, path: &Path) -> Result<Applied, StorageError> {
-    link(store, path)?;
+    if store.dirty_log().is_none() {
+        link(store, path)?;
+    } else if store.archive.is_complete() {
+        // The WAL is copied, so it should be short. The store must not fall behind that copy in a crash.
+        store.flush_to_files()?;
+        link(store, path)?;
+        store.sync()?;
+    } else {
+        return Err(StorageError::Away("its values are not archived yet".to_owned()));
+    }
     Ok(open(path)?.state().applied)
 }
 
-/// Reads every row from disk, so that RocksDB verifies its checksum. A temporary checkpoint bypasses the store's caches.
+/// Durably makes a database of a checkpoint, in the new directory `path`. It shares the SST files, which never change.
+pub(super) fn restore(checkpoint: &Path, path: &Path) -> io::Result<()> {
+    fs::create_dir(path)?;
+    for entry in fs::read_dir(checkpoint)? {
+        let name = entry?.file_name();
+        let (from, to, name) = (checkpoint.join(&name), path.join(&name), name.to_string_lossy());
+        if name.ends_with(".sst") {
+            fs::hard_link(from, to)?;
+        } else if name == "CURRENT" || name.starts_with("MANIFEST-") || name.ends_with(".log") {
+            durable_file::write(&to, &fs::read(from)?)?;
+        }
+    }
+    durable_file::sync_directory(path)
+}
+
+/// Verifies the store's files. A temporary checkpoint bypasses the store's caches.
 pub(super) fn scrub(store: &Store, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
     let path = store.db().path().with_file_name(SCRUB_DIRECTORY);
     // An interrupted scrub may have left it. If it cannot be removed, the next step fails.
     let _ = fs::remove_dir_all(&path);
     link(store, &path)?;
-    let read = open(&path).and_then(|copy| {
-        let (snapshot, all) = (copy.raw_snapshot(), KeyRange::from(KeyBuf::new()));
-        for family in Family::ALL {
-            let mut cursor = copy.cursor(Some(&snapshot), family, &all, Direction::Forward)?;
-            while let Some((key, value)) = cursor.item() {
-                pace(key.len() + value.len());
-                cursor.advance()?;
-            }
-        }
-        Ok(())
-    });
+    let read = open(&path).and_then(|copy| copy.verify(pace));
     read.and(fs::remove_dir_all(&path).map_err(StorageError::io("remove a checkpoint")))
 }
 
@@ -98,6 +111,13 @@ struct OpenCheckpoint {
 impl Snapshot for OpenCheckpoint {
     fn applied(&self) -> &Applied {
         &self.applied
+    }
+
+    fn verify(self: Box<Self>, pace: Option<&mut (dyn FnMut(usize) + Send)>) -> Result<(), StorageError> {
+        match pace {
+            Some(pace) => self.store.verify(pace),
+            None => self.store.verify_quickly(),
+        }
     }
 
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {

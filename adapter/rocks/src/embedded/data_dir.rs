@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use adapter_api::durable_file;
 use adapter_api::error::is_bad_block;
 
-use super::checkpoint::SCRUB_DIRECTORY;
+use super::checkpoint::{self, SCRUB_DIRECTORY};
 use crate::embedded::db::store::{Setup, Store};
 use crate::embedded::error::OpenError;
 
@@ -53,12 +53,24 @@ impl DataDir {
     /// Creates an empty generation next to the current one.
     pub(crate) fn create_next(&self, current: u64) -> Result<Generation, OpenError> {
         let number = current + 1;
+        Ok(Generation { number, store: Store::create(&self.vacate(number)?, &self.setup)? })
+    }
+
+    /// Creates a generation next to the current one, with the content of a checkpoint.
+    pub(crate) fn restore_next(&self, current: u64, checkpoint: &Path) -> Result<Generation, OpenError> {
+        let number = current + 1;
+        let dir = self.vacate(number)?;
+        checkpoint::restore(checkpoint, &dir).map_err(OpenError::io(&dir))?;
+        Ok(Generation { number, store: Store::open(&dir, &self.setup)? })
+    }
+
+    /// The path of a new generation, without what a failed attempt has left there.
+    fn vacate(&self, number: u64) -> Result<PathBuf, OpenError> {
         let dir = self.path(number);
         if dir.exists() {
-            // Left over from a failed attempt.
             fs::remove_dir_all(&dir).map_err(OpenError::io(&dir))?;
         }
-        Ok(Generation { number, store: Store::create(&dir, &self.setup)? })
+        Ok(dir)
     }
 
     /// Durably switches to a complete, flushed generation.

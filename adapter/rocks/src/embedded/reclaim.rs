@@ -37,7 +37,7 @@ pub(crate) struct Reclaimer {
     thread: Background,
     last: Arc<Mutex<LastCompaction>>,
     /// The largest size of the live data since the last compaction began.
-    peak: AtomicU64,
+    peak: Arc<AtomicU64>,
     completed: Arc<AtomicU64>,
 }
 
@@ -49,7 +49,7 @@ struct LastCompaction {
     index: Option<u64>,
     /// The earliest start of the next compaction.
     rests_until: Option<Instant>,
-    /// The bytes of the values that were replaced by pointers since its start.
+    /// The bytes of the values that were replaced by pointers, or removed from the archive, since its start.
     evicted: u64,
     /// Since when enough data has been deleted for the next one.
     shrunk_at: Option<Instant>,
@@ -95,6 +95,7 @@ impl Reclaimer {
             let mut last = lock(&self.last);
             (last.index, last.rests_until) = (None, None);
         }
+        store.archive.needs_compaction.store(true, Ordering::Relaxed);
         self.start(store);
         self.idle().await;
         (self.completed() > before)
@@ -125,7 +126,8 @@ impl Reclaimer {
             }
             *last = LastCompaction { is_running: true, index: Some(index), ..LastCompaction::default() };
         }
-        self.peak.store(store.state().live_bytes, Ordering::Relaxed);
+        let (before, peak) =
+            (self.peak.swap(store.state().live_bytes, Ordering::Relaxed), Arc::clone(&self.peak));
         let (last, completed) = (Arc::clone(&self.last), Arc::clone(&self.completed));
         let work = move |is_stopping: &AtomicBool| {
             let (began, mut waited, mut free) = (Instant::now(), Duration::ZERO, free_bytes(&store));
@@ -137,6 +139,7 @@ impl Reclaimer {
             let mut pause =
                 began.elapsed().saturating_sub(waited).max(Duration::from_millis(1)) * PAUSE_FACTOR;
             if let Err(error) = &compacted {
+                peak.fetch_max(before, Ordering::Relaxed);
                 tracing::warn!(%error, "cannot reclaim the space of deleted data for now");
             } else if is_short(free_bytes(&store), store.compaction_bytes()) {
                 pause = Duration::ZERO;

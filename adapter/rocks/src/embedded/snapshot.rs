@@ -178,7 +178,7 @@ fn serve(
     started: &Receiver<Request>,
     messages: SyncSender<Message>,
 ) {
-    let remote = remote.map(|make| make());
+    let (remote, is_archived) = (remote.map(|make| make()), store.archive.is_complete());
     let view = View::for_walk(store).with(remote.as_deref());
     let applied = view.source.state().map(|state| state.applied).map_err(storage_error);
     // If the receiver was dropped, no request will follow.
@@ -191,8 +191,13 @@ fn serve(
         Ok(Request::Slice(from, answer)) => return drop(answer.send(Slice::of(&view, from))),
         Err(_) => return,
     };
-    let result = applied
-        .and_then(|applied| write_stream(&view, remote.as_deref(), &origin.header(applied), &messages));
+    // A stream takes long, so it uses the archive. A slice does not, because the comparison is to check Kiwi.
+    let mut remote = remote.as_deref();
+    if let Some(unused) = remote.take_if(|_| is_archived) {
+        unused.scan_ended();
+    }
+    let view = view.with(remote);
+    let result = applied.and_then(|applied| write_stream(&view, remote, &origin.header(applied), &messages));
     let _ = messages.send(Message::End(result));
 }
 

@@ -461,6 +461,20 @@ impl Adapter for KiwiAdapter {
         Ok(Box::new(taken))
     }
 
+    fn prepare_checkpoints(&self, directory: &Path, min_bytes: u64) {
+        let wanted = &self.control.wants_archive;
+        let is_possible = || wanted.load(Ordering::Relaxed) || self.index.can_checkpoint(directory);
+        wanted.store(self.index.store().state().live_bytes >= min_bytes && is_possible(), Ordering::Relaxed);
+    }
+
+    fn has_prepared_checkpoints(&self) -> bool {
+        self.index.store().archive.is_complete()
+    }
+
+    fn checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
+        self.index.checkpoint(path)
+    }
+
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
         let _writer = self.control.writer.lock().await;
         let _running = self.control.progress.begin("a snapshot is being installed");

@@ -31,7 +31,7 @@ pub(super) struct SnapshotValues {
     index: Arc<EmbeddedAdapter>,
     fetcher: Fetcher,
     runtime: Handle,
-    progress: ScanProgress,
+    progress: RefCell<Option<ScanProgress>>,
     losses: LossReport,
     /// The generation being scanned.
     store: Arc<Store>,
@@ -51,7 +51,7 @@ impl SnapshotValues {
             index: Arc::clone(index),
             fetcher: fetcher.clone(),
             runtime: runtime.clone(),
-            progress: gate.begin_scan(),
+            progress: RefCell::new(Some(gate.begin_scan())),
             losses: losses.clone(),
             store: index.store(),
             prefetched: RefCell::default(),
@@ -128,7 +128,13 @@ impl RemoteValues for SnapshotValues {
     }
 
     fn scan_reached(&self, key: &[u8]) {
-        self.progress.advance_to(key);
+        if let Some(progress) = &*self.progress.borrow() {
+            progress.advance_to(key);
+        }
+    }
+
+    fn scan_ended(&self) {
+        self.progress.take();
     }
 }
 

@@ -3,15 +3,21 @@
 //! ```text
 //! offset:   request  := head (postcard)
 //!           response := bytes received u64 (postcard)
+//! files:    request  := offer (postcard)
+//!           response := none, or the bytes received of each file (postcard)
 //! snapshot: request  := length u32 | head (postcard) | the file, from the offset in the head to its end
 //!           response := 0x00 * n | 0x01 | SnapshotResponse (postcard)
 //! ```
 //! The receiver keeps the data of an interrupted transfer. The sender first asks how much of the same file has arrived,
 //! and resumes from there. A file is identified by its sender, log ID and *seal*: a checksum of both ends of the file,
 //! which includes the content digest in the trailer. The receiver verifies all checksums and the digest before
-//! installing in any case. Partial files are discarded at a restart or after ten minutes without progress.
+//! installing in any case. A partial stream is discarded at a restart or after ten minutes without progress.
 //!
-//! A checkpoint's stream is generated while it is sent, so its length is not known in advance. It is sent in several
+//! A checkpoint is first offered as files. If the receiver's storage has their format, the snapshot request carries the
+//! missing ends of the files, one after the other. The receiver verifies the storage's own checksums in them. After a
+//! failure, it declines offers until it has installed a stream.
+//!
+//! Otherwise the stream is generated while it is sent, so its length is not known in advance. It is sent in several
 //! requests, of which only the last states the length and triggers the installation. Its seal is a checksum of the
 //! checkpoint's name. To resume, the sender generates the same bytes again and skips those that have arrived.
 //!

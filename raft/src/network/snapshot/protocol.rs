@@ -25,8 +25,26 @@ pub(crate) struct Head {
     pub(crate) meta: SnapshotMeta<NodeId, Peer>,
     /// The length of the stream, or [`UNKNOWN_LENGTH`].
     pub(crate) bytes: u64,
-    /// Identifies the content for resuming: a checksum of both ends of a file, or of a checkpoint's path.
+    /// Identifies the content for resuming: a checksum of both ends of a file, or of a checkpoint's path. It is
+    /// random for an [`Offer`].
     pub(crate) seal: u32,
     /// The stream offset of the bytes that follow.
     pub(crate) from: u64,
+}
+
+/// An offer to send the files of a checkpoint instead of its stream.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    pub(crate) head: Head,
+    pub(crate) format: String,
+    pub(crate) files: Vec<OfferedFile>,
+}
+
+/// A file of a checkpoint. Equal descriptions from one sender mean equal content.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct OfferedFile {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    /// Since the Unix epoch.
+    pub(crate) modified: Duration,
 }

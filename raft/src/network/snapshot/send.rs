@@ -5,11 +5,12 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use futures_util::{Stream, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http_body_util::BodyExt;
+use hyper::StatusCode;
 use hyper::body::Incoming;
 use openraft::Snapshot;
 use openraft::raft::SnapshotResponse;
@@ -20,11 +21,13 @@ use tokio::time::{Instant, sleep_until};
 use super::super::body::Outgoing;
 use super::super::pool::{CallError, Pool};
 use super::super::{path, wire};
-use super::protocol::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH};
+use super::protocol::{
+    BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, Offer, OfferedFile, STALLED_AFTER, UNKNOWN_LENGTH,
+};
 use crate::TypeConfig;
 use crate::host::{blocking_io, spawn_blocking};
 use crate::state_machine::{checkpoints, files};
-use crate::types::{NodeId, Vote};
+use crate::types::{NodeId, SnapshotFile, Vote};
 
 /// The timeout of the request for the resume offset.
 const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,11 +69,62 @@ pub(crate) async fn send(
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let path = &snapshot.snapshot.path;
     let head = Head { vote, meta: snapshot.meta.clone(), bytes: UNKNOWN_LENGTH, seal: 0, from: 0 };
-    if files::is_checkpoint(path) {
-        send_checkpoint(pool, head, path).await
-    } else {
-        send_file(pool, head, path).await
+    if !files::is_checkpoint(path) {
+        return send_file(pool, head, path).await;
     }
+    // Detects an unreachable peer before thousands of files are linked.
+    let head = Head { seal: crc32c::crc32c(path.as_os_str().as_encoded_bytes()), ..head };
+    let arrived = ask_offset(pool, &head).await?;
+    match send_files(pool, head.clone(), path).await? {
+        Some(answer) => Ok(answer),
+        None => send_checkpoint(pool, head, path, arrived).await,
+    }
+}
+
+/// Sends the files of a checkpoint. Returns `None` if the peer needs the stream instead.
+async fn send_files(
+    pool: &Pool,
+    head: Head,
+    path: &Path,
+) -> Result<Option<SnapshotResponse<NodeId>>, CallError> {
+    let path = path.to_owned();
+    let offered = blocking_io(move || offer(head, &path)).await.map_err(|error| pool.lost(error))?;
+    let Some((offer, links)) = offered else { return Ok(None) };
+    let answer = pool.call(path::SNAPSHOT_FILES, wire::encode(&offer), Instant::now() + STALLED_AFTER).await;
+    let arrived: Option<Vec<u64>> = match answer {
+        // Release a5319ab does not know the path.
+        Err(CallError::Refused { status: StatusCode::NOT_FOUND | StatusCode::PAYLOAD_TOO_LARGE, .. }) => None,
+        answer => wire::decode(&answer?).map_err(|error| pool.lost(error))?,
+    };
+    let (Some(arrived), Offer { mut head, files, .. }) = (arrived, offer) else { return Ok(None) };
+    if arrived.len() != files.len() || files.iter().zip(&arrived).any(|(file, have)| *have > file.bytes) {
+        return Err(pool.lost("the peer reports more bytes than the snapshot has"));
+    }
+    head.from = arrived.iter().sum();
+    let paths = Vec::from_iter(files.iter().map(|file| links.path.join(&file.name)).zip(arrived));
+    let open = |(path, offset)| blocking_io(move || Ok(read_chunks(File::open(path)?, offset)));
+    let answer =
+        request(pool, &head, stream::iter(paths).then(open).try_flatten(), head.bytes - head.from).await;
+    // These may be the last links to gigabytes.
+    drop(spawn_blocking(move || drop(links)).await);
+    answer.inspect(|_| count_sent(head.bytes - head.from)).map(Some)
+}
+
+/// Describes the files of a checkpoint that has a format, and keeps them while it is replaced. Blocking.
+fn offer(head: Head, checkpoint: &Path) -> io::Result<Option<(Offer, SnapshotFile)>> {
+    let links = checkpoints::link(checkpoint)?;
+    let Some(format) = checkpoints::format(&links.path) else { return Ok(None) };
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(&links.path)? {
+        let entry = entry?;
+        let (name, found) = (entry.file_name().to_string_lossy().into_owned(), entry.metadata()?);
+        let modified = found.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        files.push(OfferedFile { name, bytes: found.len(), modified });
+    }
+    // Old files are the most likely to be in the next checkpoint too.
+    files.sort_by_key(|file| file.modified);
+    let head = Head { bytes: files.iter().map(|file| file.bytes).sum(), seal: rand::random(), ..head };
+    Ok(Some((Offer { head, format, files }, links)))
 }
 
 async fn send_file(pool: &Pool, mut head: Head, path: &Path) -> Result<SnapshotResponse<NodeId>, CallError> {
@@ -105,11 +159,9 @@ async fn send_checkpoint(
     pool: &Pool,
     mut head: Head,
     path: &Path,
+    arrived: u64,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let lost = |error: io::Error| pool.lost(error);
-    head.seal = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
-    // This also detects an unreachable peer before any of the stream is generated.
-    let arrived = ask_offset(pool, &head).await?;
     let path = path.to_owned();
     let opened = spawn_blocking(move || checkpoints::stream(&path)).await;
     let mut next = read_part(opened.map_err(io::Error::from).flatten().map_err(lost)?);

@@ -14,6 +14,7 @@ use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::majority::is_quorum;
 use crate::host;
+use crate::integrity::bookmark::Bookmark;
 use crate::integrity::content::{POLL, Participant, Step, Summary};
 use crate::integrity::tally::Tally;
 use crate::integrity::{Request, ask};
@@ -80,6 +81,16 @@ impl Coordinator {
             return None;
         }
         let mut from = SliceStart::default();
+        if min_index == 0
+            && let Some(Bookmark { next, index }) = self.bookmark(pass, &tally.members()).await
+        {
+            tracing::info!(
+                database = next.database,
+                point = next.point,
+                "resuming the comparison of all content"
+            );
+            (from, tally.index) = (next, index.min(tally.index));
+        }
         loop {
             let members = self.schedule(pass, &tally, from).await?;
             let began = Instant::now();
@@ -95,6 +106,11 @@ impl Coordinator {
             }
             let Some(next) = next else { return Some(tally) };
             from = next;
+            if tally.is_equal() {
+                self.step::<()>(pass, &tally.members(), Step::Reached(Bookmark { next, index: tally.index }))
+                    .await;
+            }
+            adapter::failpoint::reached("slice-compared");
             // The polls keep the pass alive.
             while resumes > Instant::now() + POLL {
                 sleep(POLL).await;
@@ -102,6 +118,12 @@ impl Coordinator {
             }
             tokio::time::sleep_until(resumes).await;
         }
+    }
+
+    async fn bookmark(&self, pass: u64, members: &[NodeId]) -> Option<Bookmark> {
+        let answers: BTreeMap<NodeId, Option<Bookmark>> = self.step(pass, members, Step::Resume).await;
+        let of = |member| *answers.get(member)?;
+        Bookmark::common(of(&self.replica.id), members.iter().map(of))
     }
 
     fn has_majority(&self, tally: &Tally) -> bool {

@@ -20,6 +20,7 @@ use crate::proposer::Waiting;
 use crate::repair::conflict;
 use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
 use crate::state_machine::StoreSnapshotError;
+use crate::state_machine::incoming_files::IncomingFiles;
 use crate::task::boxed::Boxed;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
@@ -120,6 +121,10 @@ impl Inbound for Member {
 
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
         self.keeper.incoming()
+    }
+
+    fn incoming_files(&self) -> Option<IncomingFiles> {
+        self.keeper.incoming_files()
     }
 
     fn keep_snapshot(

@@ -57,12 +57,19 @@ fn throttle(mut pause: impl FnMut(Duration)) -> impl FnMut(usize) {
 /// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
 fn scrub(keeper: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
     let mut pace = throttle(std::thread::sleep);
-    let snapshot =
-        keeper.verify_snapshot(&mut pace).map(|error| Damage::Snapshot(format!("the snapshot: {error}")));
-    if !all && snapshot.is_none() {
-        return None;
-    }
-    if let Some(error) = keeper.verify_storage(&mut pace) {
+    let (snapshot, storage) = if all && keeper.shares_files() {
+        (None, keeper.verify_shared_files(&mut pace))
+    } else {
+        let snapshot = keeper.verify_snapshot(&mut pace);
+        if !all && snapshot.is_none() {
+            return None;
+        }
+        (
+            snapshot.map(|error| Damage::Snapshot(format!("the snapshot: {error}"))),
+            keeper.verify_storage(&mut pace),
+        )
+    };
+    if let Some(error) = storage {
         return Some(Damage::Storage(error));
     }
     let log = log.first_corrupt(&mut pace).filter(|(_, error)| error.is_corruption());

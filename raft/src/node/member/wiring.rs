@@ -219,8 +219,11 @@ impl Components {
         proposer: &Arc<Proposer<RaftConsensus>>,
         storage: Arc<Guarded>,
     ) -> (Responder, Arc<Repair>) {
-        let participant =
-            Arc::new(Participant::new(Arc::clone(&self.checkpointer), Arc::clone(&self.quarantine)));
+        let participant = Arc::new(Participant::new(
+            Arc::clone(&self.checkpointer),
+            self.keeper.clone(),
+            &self.live.load().node.data_dir,
+        ));
         let repair = Repair {
             replica: Arc::clone(replica),
             keeper: self.keeper.clone(),

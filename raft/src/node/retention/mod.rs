@@ -88,7 +88,9 @@ pub(super) async fn bound_log(
             continue;
         }
         let (measured, disk) = (keeper.clone(), log.clone());
+        let incremental_from = config.load().extensions().incremental_snapshot_bytes;
         let measuring = spawn_blocking(move || {
+            measured.prepare_checkpoints(incremental_from);
             (
                 measured.shared.adapter.engine_stats().full_compactions,
                 measured.footprint(),

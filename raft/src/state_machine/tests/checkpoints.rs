@@ -48,6 +48,15 @@ async fn build(machine: &mut KiwiStateMachine) -> PathBuf {
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap().snapshot.path.clone()
 }
 
+fn corrupt_tables(checkpoint: &Path) {
+    let tables = files::list(checkpoint).unwrap().into_iter();
+    for table in tables.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
+        let mut bytes = std::fs::read(&table).unwrap();
+        bytes[10] ^= 1;
+        std::fs::write(table, bytes).unwrap();
+    }
+}
+
 fn read_all(mut stream: impl Read) -> Vec<u8> {
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes).unwrap();
@@ -118,12 +127,7 @@ async fn a_corrupt_checkpoint_is_an_error_and_not_a_short_stream() {
     let (adapter, mut machine) = finalized(directory.path()).await;
     let checkpoint = build(&mut machine).await;
     drop((adapter, machine));
-    let tables = files::list(&checkpoint).unwrap().into_iter();
-    for table in tables.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
-        let mut bytes = std::fs::read(&table).unwrap();
-        bytes[10] ^= 1;
-        std::fs::write(table, bytes).unwrap();
-    }
+    corrupt_tables(&checkpoint);
     let error = stream(&checkpoint).unwrap().read_to_end(&mut Vec::new()).unwrap_err().to_string();
     assert!(error.contains("Corruption"), "{error}");
 }
@@ -157,6 +161,8 @@ async fn a_checkpoint_taken_during_writes_holds_exactly_one_position() {
 /// Receives the rest of a snapshot of which `received` has already arrived.
 async fn receive(requests: &mut mock::Requests, mut received: Vec<u8>) -> Vec<u8> {
     requests.recv().await.unwrap().1.send(wire::encode(&received.len())).unwrap();
+    // Declines the files.
+    requests.recv().await.unwrap().1.send(wire::encode(&None::<Vec<u64>>)).unwrap();
     loop {
         let (body, respond) = requests.recv().await.unwrap();
         let (head, content): (Head, _) = wire::decode_first(&body[4..]).unwrap();
@@ -198,4 +204,23 @@ async fn a_checkpoint_around_the_limit_of_one_request_is_sent_and_resumed() {
             assert!(received == expected, "{size} bytes from {offset}");
         }
     }
+}
+
+#[tokio::test]
+async fn the_scrub_reads_each_file_once_and_leaves_no_other_in_the_snapshot() {
+    let directory = tempfile::tempdir().unwrap();
+    let (adapter, mut machine) = finalized(directory.path()).await;
+    let mut large = CommandBuffer::default();
+    large.push(&[b"SET", b"large", &vec![1; 1 << 20]]);
+    machine.apply([normal(301, Batch::new(301, 0, [&large]))]).await.unwrap();
+    let (old, keeper, mut read) = (build(&mut machine).await, machine.keeper(), 0);
+    adapter.compact().await.unwrap();
+    assert!(keeper.shares_files());
+    assert_eq!(keeper.verify_shared_files(|bytes| read += bytes), None);
+    assert!((1 << 20..5 << 18).contains(&read) && !old.exists(), "{read} bytes");
+
+    let renewed = machine.get_current_snapshot().await.unwrap().unwrap().snapshot.path.clone();
+    corrupt_tables(&renewed);
+    assert!(keeper.verify_shared_files(|_| {}).is_some_and(|damage| damage.contains("Corruption")));
+    assert!(renewed.exists());
 }

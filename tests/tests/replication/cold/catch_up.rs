@@ -6,7 +6,7 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 
-use super::{fill, metric};
+use super::fill;
 
 const VALUE_BYTES: usize = 32 << 10;
 const KEYS_PER_MIB: usize = 32;
@@ -41,7 +41,7 @@ fn the_log_is_kept_for_an_absent_member_until_it_exceeds_the_data() {
     cluster.kill(away);
     for node in others {
         let link = format!("network_link_up{{from=\"{}\",to=\"{}\"}}", node + 1, away + 1);
-        wait_for("the absence", || metric(&cluster, node, &link) == 0.0);
+        wait_for("the absence", || cluster.metric(node, &link) == 0.0);
     }
     (0..3).for_each(|_| write_and_snapshot(&cluster, &others));
     assert!(others.iter().all(|node| cluster.status(*node).unwrap().purged <= left_at));

@@ -1,17 +1,13 @@
-//! More data than the caches hold: reads from a slow disk, catching up, and the space of deleted data.
+//! More data than the caches hold: reads from a slow disk, catching up, snapshots, and the space of deleted data.
 
 mod catch_up;
+mod kiwi_snapshots;
 mod reads;
+mod refill;
+mod scale;
 mod space;
 
 use rand::RngCore;
-use tests::cluster::Cluster;
-
-fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
-    let (scrape, prefix) =
-        (tests::http::get(cluster.http(node), "/metrics").body, format!("raft_proxy_{name} "));
-    scrape.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
-}
 
 /// Sets the keys with these numbers to values that do not compress.
 fn fill(connection: &mut redis::Connection, keys: std::ops::Range<usize>, value_bytes: usize) {

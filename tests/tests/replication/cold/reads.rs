@@ -9,7 +9,7 @@ use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::{self, Engine};
 use tests::raw::Client;
 
-use super::{fill, metric};
+use super::fill;
 
 const KEYS: usize = 12_000;
 const VALUE_BYTES: usize = 1000;
@@ -57,7 +57,7 @@ fn the_reads_of_one_client_overlap() {
             let reads = disks[0].take_cold_reads();
             assert!(reads.count >= 100 && reads.in_flight >= 8.0, "{name}: {reads:?}");
         }
-        assert!(metric(&cluster, 0, "storage_file_reads_total") >= 400.0);
+        assert!(cluster.metric(0, "storage_file_reads_total") >= 400.0);
         assert_eq!(
             [0, 600, 900].map(|key| connection.strlen(key)),
             [VALUE_BYTES, VALUE_BYTES + 1, 0].map(Ok)
@@ -76,7 +76,7 @@ fn readers_that_wait_for_the_disk_hold_up_no_other_client() {
         (0..20).for_each(|key| assert_eq!(hot.ask(&format!("STRLEN {key}")), ":1000"));
         hot.check(&[("INCR hot", ":1")]);
         cluster.settle();
-        assert_eq!(metric(&cluster, 0, "storage_reads_wait"), 1.0);
+        assert_eq!(cluster.metric(0, "storage_reads_wait"), 1.0);
 
         disks[0].inject(DiskFault::Stalled, ".sst");
         let mut waiting = Vec::from_iter((1..=8).map(|_| connect()));
@@ -98,13 +98,13 @@ fn a_leader_slows_down_only_while_all_followers_wait_for_their_disks() {
     let script = "for key = ARGV[1], ARGV[1] + 9 do redis.call('APPEND', key, 'x') end";
     let mut delay_after_write = || {
         let () = redis::cmd("EVAL").arg(script).arg(0).arg(keys.next()).query(&mut connection).unwrap();
-        metric(&cluster, leader, "proposal_delay_seconds")
+        cluster.metric(leader, "proposal_delay_seconds")
     };
     let followers = [1, 2].map(|step| (leader + step) % 3);
     disks[followers[0]].set_read_latency(2 * LATENCY);
     wait_for("a lag", || {
         assert_eq!(delay_after_write(), 0.0);
-        metric(&cluster, followers[0], "apply_lag_seconds") > 1.0
+        cluster.metric(followers[0], "apply_lag_seconds") > 1.0
     });
     disks[followers[1]].set_read_latency(2 * LATENCY);
     wait_for("a delay", || delay_after_write() > 0.0);

@@ -77,9 +77,7 @@ fn assert_stable(cluster: &Cluster, term: u64) -> [u64; 3] {
 
 /// Read over HTTP, because an overloaded node may evict any RESP client.
 fn metric(cluster: &Cluster, node: usize, name: &str) -> u64 {
-    let (metrics, prefix) =
-        (tests::http::get(cluster.http(node), "/metrics").body, format!("raft_proxy_{name} "));
-    metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
+    cluster.metric(node, name) as u64
 }
 
 /// Waits until these nodes have purged all entries that they hold now.

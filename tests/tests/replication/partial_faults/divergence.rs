@@ -220,3 +220,30 @@ fn a_pass_of_several_slices_completes_under_writes_on_different_backends() {
     (0..3).for_each(|index| wait_for("a pass", || metric(&cluster, index, LAST_PASS) > 0.0));
     writers.finish().check(&mut connection);
 }
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_pass_resumes_after_a_restart_of_all_members() {
+    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
+    // Each of these keys fills a slice.
+    (0..6).for_each(|key| run(&cluster, 0, &format!("SETRANGE {key} {} x", 16 << 20)));
+    let bookmarks = [0, 1, 2].map(|index| data_dir(&cluster, index).join("compared"));
+    cluster.stop(2);
+    cluster.nodes[2].stop_at = Some("slice-compared:2".to_owned());
+    cluster.launch(2);
+    cluster.leader();
+    cluster.settle();
+    run(&cluster, 2, "CONFIG SET raft.compare_interval 1s");
+    wait_for("two slices", || process::hangs(cluster.pid(2)));
+    (0..3).for_each(|index| cluster.kill(index));
+    assert!(bookmarks.iter().all(|path| path.exists()));
+
+    cluster.nodes[2].stop_at = None;
+    cluster.launch_all();
+    cluster.settle();
+    run(&cluster, 1, "CONFIG SET raft.compare_interval 1s");
+    (0..3).for_each(|index| wait_for("a pass", || metric(&cluster, index, LAST_PASS) > 0.0));
+    run(&cluster, 1, "CONFIG SET raft.compare_interval 0s");
+    wait_for("the end of the last pass", || !bookmarks.iter().any(|path| path.exists()));
+    assert!(cluster.log(1).contains("resuming the comparison of all content"));
+}

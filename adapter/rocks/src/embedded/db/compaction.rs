@@ -13,11 +13,17 @@ use crate::embedded::db::store::Store;
 
 /// A range of a full compaction ends at this size, because a shutdown waits for it.
 const MAX_RANGE_BYTES: u64 = 128 << 20;
+const FILE_BYTES: &str = "rocksdb.live-sst-files-size";
 
 impl Store {
-    /// The approximate size of the SST files plus unflushed data, in bytes.
+    /// The approximate size of the SST files plus unflushed data, without the archive, in bytes.
     pub(crate) fn content_bytes(&self) -> u64 {
-        self.property("rocksdb.live-sst-files-size") + self.unflushed_bytes()
+        self.property(FILE_BYTES).saturating_sub(self.archive_bytes()) + self.unflushed_bytes()
+    }
+
+    /// The size of the [archive](crate::embedded::offload::archive)'s files, in bytes.
+    pub(crate) fn archive_bytes(&self) -> u64 {
+        self.archive.state().and_then(|_| self.db.property_int_value(FILE_BYTES).ok()?).unwrap_or(0)
     }
 
     /// About how many bytes are in memory and in no SST file yet.
@@ -104,9 +110,11 @@ impl Store {
         let mut options = CompactOptions::default();
         // Automatic compactions continue concurrently, so that writes do not stall.
         options.set_exclusive_manual_compaction(false);
-        let mut result = Ok(());
-        for family in Family::ALL {
-            for range in self.range_bounds(family)?.windows(2) {
+        let (mut result, range_bytes) = (Ok(()), (self.geometry.compaction / 2).min(MAX_RANGE_BYTES));
+        // The archive is far larger than the rest, and gains nothing from the compaction after evictions.
+        let with_archive = self.archive.needs_compaction.swap(false, Ordering::Relaxed);
+        for family in Family::ALL.into_iter().filter(|family| *family != Family::State || with_archive) {
+            for range in self.range_bounds(family, range_bytes)?.windows(2) {
                 if is_over() {
                     return result;
                 }
@@ -119,6 +127,7 @@ impl Store {
                     &options,
                 );
                 if self.property("rocksdb.background-errors") != errors {
+                    self.archive.needs_compaction.fetch_or(with_archive, Ordering::Relaxed);
                     // Another family may still free space.
                     let reason = format!("RocksDB has failed in the column family {}", family.name());
                     result = Err(StorageError::Engine { what: "compact its files", reason });
@@ -129,15 +138,19 @@ impl Store {
         result
     }
 
-    /// Divides a family into ranges that are each well within the limit of a compaction. `None` is an open end.
-    fn range_bounds(&self, family: Family) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+    /// Divides a family into ranges of about `size` bytes. `None` is an open end.
+    pub(super) fn range_bounds(
+        &self,
+        family: Family,
+        size: u64,
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
         let mut files = self.db.live_files().map_err(self.faults.record("list its files"))?;
         files.retain(|file| file.column_family_name == family.name());
         files.sort_by(|left, right| left.end_key.cmp(&right.end_key));
         let (mut bounds, mut bytes) = (vec![None], 0);
         for file in files {
             bytes += file.size as u64;
-            if bytes >= (self.geometry.compaction / 2).min(MAX_RANGE_BYTES) {
+            if bytes >= size {
                 bounds.push(file.end_key);
                 bytes = 0;
             }

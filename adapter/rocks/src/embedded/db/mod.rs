@@ -20,6 +20,7 @@
 //! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`compaction`] | size estimates and manual compaction |
+//! | [`verify`] | reading all files, to detect corruption |
 //! | [`tombstones`] | bounding the cost of tombstones |
 //! | [`write_set`] | the content that was written since a snapshot |
 
@@ -51,4 +52,5 @@ pub(crate) mod schema;
 pub(crate) mod state;
 pub(crate) mod store;
 pub(crate) mod tombstones;
+mod verify;
 pub(crate) mod write_set;

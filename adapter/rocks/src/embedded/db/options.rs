@@ -13,6 +13,8 @@ use crate::embedded::db::schema::Family;
 const FILTER_BITS: f64 = 10.0;
 /// The size of index and filter partitions, bytes.
 const METADATA_BLOCK: usize = 4096;
+/// Archived values are only read in order, and larger blocks compress better.
+const ARCHIVE_BLOCK: usize = 32 * 1024;
 /// The share of a memtable that its bloom filter takes; it saves most look-ups of missing keys.
 const MEMTABLE_FILTER: f64 = 0.02;
 /// Arena blocks per write buffer.
@@ -64,6 +66,9 @@ pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Resul
     table.set_metadata_block_size(METADATA_BLOCK);
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
+    if family == Family::State {
+        table.set_block_size(ARCHIVE_BLOCK);
+    }
 
     let mut options = Options::default().get_options_from_string(INSERT_HINT_OPTION)?;
     options.set_block_based_table_factory(&table);

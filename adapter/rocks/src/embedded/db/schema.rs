@@ -17,6 +17,7 @@
 //! | placed | point, name | [`Placement`](crate::embedded::offload::placement::Placement): what of its content has been flushed |
 //! | default | `state` | the [`State`](crate::embedded::db::state::State) |
 //! | default | `staged` | the versions of [staged](crate::embedded::staging) content |
+//! | default | `archive`; `v`, point, name, family, row key, length of the name | the state of the [archive](crate::embedded::offload::archive); an archived value |
 //!
 //! The byte in front of a value tells whether it is inline, or remote and represented by a [`ValuePointer`].
 //!

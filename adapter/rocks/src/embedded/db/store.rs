@@ -33,6 +33,7 @@ use crate::embedded::db::state::{FORMAT, FORMAT_EXTENDED, FORMAT_OF_DATABASES, S
 use crate::embedded::db::tombstones::Tombstones;
 use crate::embedded::db::write_set::WriteSets;
 use crate::embedded::error::OpenError;
+use crate::embedded::offload::archive::Archive;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 
 /// An upper bound for the keys of every family, except keys that start with these bytes, which a client can construct.
@@ -54,6 +55,7 @@ pub(crate) struct Store {
     pub(super) log: Log,
     /// The changes not yet flushed, if values are offloaded to another storage.
     pub(super) dirty_log: Option<DirtyLog>,
+    pub(crate) archive: Archive,
     /// The state as of the last commit.
     pub(super) state: Mutex<State>,
     now_ms: AtomicU64,
@@ -155,6 +157,7 @@ impl Store {
             None => return Err(damaged("its state record is truncated")),
         }
         let state = State::decode(&stored).ok_or_else(|| damaged("its state record is truncated"))?;
+        store.load_archive()?;
         if access == Access::Read {
             store.set_state(state);
             return Ok(store);
@@ -203,6 +206,7 @@ impl Store {
             writes,
             log: setup.log,
             dirty_log: setup.dirty_log.then(DirtyLog::default),
+            archive: Archive::default(),
             state: Mutex::default(),
             now_ms: AtomicU64::new(0),
             loading: AtomicBool::new(false),
@@ -365,6 +369,11 @@ impl Store {
         if self.log != Log::Off {
             return Ok(());
         }
+        self.flush_to_files()
+    }
+
+    /// Writes the commits so far to SST files, without blocking new ones.
+    pub(crate) fn flush_to_files(&self) -> Result<(), StorageError> {
         self.seal_records()?;
         self.write_sealed()?;
         self.flush_buffers(true)
@@ -502,7 +511,7 @@ impl Store {
             options.set_iterate_upper_bound(upper.as_slice());
         }
         // A full scan would evict the clients' working set from the block cache.
-        options.fill_cache(family != Family::Meta || range.upper.is_some());
+        options.fill_cache(!matches!(family, Family::Meta | Family::State) || range.upper.is_some());
         let mut inner = match snapshot {
             Some(snapshot) => snapshot.raw_iterator_cf_opt(cf, options),
             None => self.db.raw_iterator_cf_opt(cf, options),

@@ -82,8 +82,15 @@ pub(crate) trait Reader {
 
     /// A remote value.
     fn remote_value(&self, place: ValueId, pointer: ValuePointer) -> Outcome<Bytes> {
-        let remote = self.remote().ok_or_else(|| damaged("a missing value"))?;
-        remote.value(place, pointer, &|place| self.readahead(place))
+        match self.remote() {
+            Some(remote) => remote.value(place, pointer, &|place| self.readahead(place)),
+            None => self.archived(&(place, pointer))?.ok_or_else(|| damaged("a missing value")),
+        }
+    }
+
+    /// The archived copy of a remote value; only for full scans.
+    fn archived(&self, _value: &RemoteValue) -> Outcome<Option<Bytes>> {
+        Ok(None)
     }
 
     /// Reads ahead; only for full scans.

@@ -434,6 +434,11 @@ impl Reader for StoreReader<'_> {
         self.remote
     }
 
+    fn archived(&self, value: &RemoteValue) -> Outcome<Option<bytes::Bytes>> {
+        let Some((snapshot, _)) = self.snapshot()?.filter(|_| self.is_walk) else { return Ok(None) };
+        Ok(self.store.archived(Some(snapshot), value)?)
+    }
+
     fn readahead(&self, place: &ValueId) -> Outcome<Vec<RemoteValue>> {
         let Some((snapshot, _)) = self.snapshot()? else { return Ok(Vec::new()) };
         Ok(self.store.remote_values_after(snapshot, place)?)

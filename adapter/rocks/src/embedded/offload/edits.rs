@@ -29,7 +29,7 @@ impl<'s> ValueEdits<'s> {
         key: &[u8],
         family: Family,
         place: &[u8],
-        is_wanted: impl Fn(Value<'_>) -> bool,
+        mut is_wanted: impl FnMut(Value<'_>) -> bool,
         new: Value<'_>,
     ) -> Outcome<()> {
         let record_place = meta_key(key);
@@ -38,7 +38,7 @@ impl<'s> ValueEdits<'s> {
         if record.version != family.version_of(place) {
             return Ok(());
         }
-        let exchange = |stored: &[u8]| {
+        let mut exchange = |stored: &[u8]| {
             let (deadline, value) = Value::decode_timed(stored)?;
             Outcome::Ok(is_wanted(value).then(|| new.encode_until(deadline)))
         };

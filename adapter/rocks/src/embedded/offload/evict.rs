@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
+use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
 
@@ -32,6 +33,7 @@ impl Store {
             return Ok(());
         }
         let mut edits = ValueEdits::new(self);
+        let (has_archive, mut additions) = (self.archive.state().is_some(), Additions::default());
         for FlushedValue { key, family, place, pointer } in flushed {
             // The content may belong to another key by now, under which it was not flushed.
             if family.version_of(place).is_some()
@@ -39,9 +41,18 @@ impl Store {
             {
                 continue;
             }
-            let is_it = |value: Value<'_>| matches!(value, Value::Inline(bytes) if ValuePointer::of(bytes) == *pointer);
+            let is_it = |value: Value<'_>| match value {
+                Value::Inline(bytes) if ValuePointer::of(bytes) == *pointer => {
+                    if has_archive {
+                        additions.add(Slot { name: key, family: *family, row: place }, bytes);
+                    }
+                    true
+                }
+                _ => false,
+            };
             edits.replace(key, *family, place, is_it, Value::Remote(*pointer)).map_err(storage_error)?;
         }
+        additions.write(self)?;
         edits.write(&commits)
     }
 }

@@ -8,10 +8,11 @@ use rocksdb::{Snapshot, WriteBatch};
 use super::dirty_log::{DirtyParts, DirtySet};
 use super::placement::Placement;
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
-use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, join, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
 use crate::embedded::keyspace::members::{Row, rows_of};
+use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::Value;
@@ -37,6 +38,15 @@ pub(crate) struct RemoteKeys {
     pub(crate) contents: Vec<ContentId>,
     /// The meta key at which the next page starts.
     pub(crate) next: Option<Vec<u8>>,
+}
+
+/// A position in a scan of all remote values. The default is the beginning.
+#[derive(Default)]
+pub(crate) struct RemoteCursor {
+    /// The unfinished key, and its last row so far.
+    within: Option<(ContentId, KeyBuf)>,
+    /// The smallest meta key that has not been begun.
+    next: KeyBuf,
 }
 
 /// A search for remote values, with the budget it has left.
@@ -195,6 +205,38 @@ impl Store {
         Ok(page)
     }
 
+    /// The next remote values of all keys, limited to one fetch round, and where the scan goes on.
+    pub(crate) fn remote_values_from(
+        &self,
+        from: &RemoteCursor,
+    ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
+        let (snapshot, mut found) = (self.snapshot()?.0, Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX));
+        if let Some((content, after)) = &from.within {
+            let version = |record: &[u8]| Record::decode(record).ok()?.0.version;
+            let version = self.get(Some(&snapshot), Family::Meta, &meta_key(&content.key), version);
+            // The rows may belong to another key by now.
+            if version.map_err(storage_error)?.flatten() == Some(content.version) {
+                self.search(&snapshot, content, Some(after), &mut found)?;
+            }
+        }
+        let mut next = from.next.clone();
+        let mut cursor =
+            self.cursor(Some(&snapshot), Family::Meta, &KeyRange::from(next.clone()), Direction::Forward)?;
+        for _ in 0..PAGE_KEYS {
+            let Some((at, record)) = cursor.item().filter(|_| found.goes_on()) else { break };
+            self.search_key(&snapshot, at, record, &mut found)?;
+            next = join(&[at, &[0]]);
+            cursor.advance()?;
+        }
+        let within = if found.goes_on() {
+            None
+        } else {
+            found.entries.last().and_then(|last| last.need.0.in_content())
+        };
+        let rest = (within.is_some() || cursor.item().is_some()).then_some(RemoteCursor { within, next });
+        Ok((found.entries.into_iter().map(|entry| entry.need).collect(), rest))
+    }
+
     /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
     pub(crate) fn remote_values_after(
         &self,
@@ -286,14 +328,21 @@ impl Store {
         let commits = self.lock_commits();
         self.drain_buffer(&commits)?;
         let mut edits = ValueEdits::new(self);
+        // The search for older values would skip these, and a run in progress may store their pointers again.
+        let is_filling = self.archive.state().is_some_and(|state| !state.is_complete);
+        let mut additions = Additions::default();
         for ((id, pointer), value) in values {
-            let (family, place) = match id.in_content() {
-                Some((content, place)) => (content.family().unwrap_or(Family::Meta), place),
-                None => (Family::Meta, meta_key(&id.key)),
+            let (family, place) = id.place();
+            let is_it = |found: Value<'_>| {
+                let is_it = found == Value::Remote(*pointer);
+                if is_it && is_filling {
+                    additions.add(Slot { name: &id.key, family, row: &place }, value);
+                }
+                is_it
             };
-            let is_it = |found: Value<'_>| found == Value::Remote(*pointer);
             edits.replace(&id.key, family, &place, is_it, Value::Inline(value)).map_err(storage_error)?;
         }
+        additions.write_uncounted(self)?;
         edits.write(&commits)
     }
 }
@@ -331,6 +380,21 @@ mod tests {
             let page = store.remote_keys(b"").unwrap();
             let rest = page.next.map(|from| store.remote_keys(&from).unwrap().strings.len());
             assert_eq!((page.strings.len(), rest), (count.min(PAGE_KEYS), (count > PAGE_KEYS).then_some(1)));
+        }
+    }
+
+    #[test]
+    fn a_scan_of_all_remote_values_continues_inside_a_key() {
+        let (_dir, store) = new_store();
+        for (count, rounds) in [(3, &[3][..]), (4, &[4, 0]), (5, &[4, 1]), (9, &[4, 4, 1])] {
+            put_remote_list(&store, count, ROUND_BYTES / 4);
+            let (mut found, mut cursor) = (Vec::new(), Some(RemoteCursor::default()));
+            while let Some(from) = cursor {
+                let values;
+                (values, cursor) = store.remote_values_from(&from).unwrap();
+                found.push(values.len());
+            }
+            assert_eq!(found, rounds);
         }
     }
 }

@@ -16,14 +16,17 @@
 //! | [`placement`] | which part of each key the remote storage holds |
 //! | [`evict`] | replacing flushed values by pointers |
 //! | [`edits`] | exchanging values and pointers, in rows and in records |
+//! | [`archive`], [`prune`] | the copies of evicted values that make a checkpoint complete, and their removal |
 //! | [`worker_state`] | the durable state of the write-behind worker |
 
+pub(crate) mod archive;
 pub(crate) mod dirty_log;
 mod edits;
 pub(crate) mod evict;
 pub(crate) mod flush_batch;
 pub(crate) mod missing;
 pub(crate) mod placement;
+mod prune;
 pub(crate) mod remote;
 pub(crate) mod value_ref;
 pub(crate) mod worker_state;

@@ -5,7 +5,7 @@ use adapter_api::keyspace::Kind;
 use bytes::Bytes;
 
 use crate::embedded::db::schema::{
-    Family, KeyBuf, Record, member_key, place_key, split_member_key, split_place_key,
+    Family, KeyBuf, Record, member_key, meta_key, place_key, split_member_key, split_place_key,
 };
 use crate::embedded::error::damaged;
 use crate::embedded::offload::value_ref::ValuePointer;
@@ -34,6 +34,14 @@ pub(crate) enum Part {
 pub(crate) type RemoteValue = (ValueId, ValuePointer);
 
 impl ValueId {
+    /// The family and the key of the record or row that holds the value.
+    pub(crate) fn place(&self) -> (Family, KeyBuf) {
+        match self.in_content() {
+            Some((content, place)) => (content.family().unwrap_or(Family::Meta), place),
+            None => (Family::Meta, meta_key(&self.key)),
+        }
+    }
+
     /// The content that the value belongs to, and its row key. `None` for a short string.
     pub(crate) fn in_content(&self) -> Option<(ContentId, KeyBuf)> {
         let (kind, version, at) = match &self.part {
@@ -105,4 +113,7 @@ pub(crate) trait RemoteValues {
 
     /// Reports the progress of a full scan in hash order.
     fn scan_reached(&self, _key: &[u8]) {}
+
+    /// Reports that a scan needs no more values.
+    fn scan_ended(&self) {}
 }

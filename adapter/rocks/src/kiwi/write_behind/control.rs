@@ -19,6 +19,8 @@ pub(crate) struct Control {
     pub(crate) draining: AtomicBool,
     /// A flush is in progress.
     pub(crate) busy: AtomicBool,
+    /// Evicted values are to be archived.
+    pub(crate) wants_archive: AtomicBool,
     /// Held while the index is changed by a run or replaced by a snapshot.
     pub(crate) writer: tokio::sync::Mutex<()>,
     /// The keys that were repaired after a change on Kiwi.

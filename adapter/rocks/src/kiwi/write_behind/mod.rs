@@ -10,6 +10,7 @@
 //! overwrites newer data. A *conflict*, such as `WRONGTYPE`, is final: the key is repaired, and the batch is retried at
 //! once.
 
+mod archiving;
 mod control;
 mod detach;
 mod error;

@@ -9,6 +9,7 @@ use adapter_api::{Adapter, Backoff};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 
+use super::archiving::Archiving;
 use super::error::FlushError;
 use super::flush::{Flushed, Session};
 use super::pacing::FlushDelay;
@@ -158,7 +159,7 @@ impl Worker {
         };
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
-        let mut verified_at = Instant::now();
+        let (mut verified_at, mut archiving) = (Instant::now(), Archiving::new());
         let (mut gated_at, mut delay) = (None, None);
         loop {
             let store = self.index.store();
@@ -180,7 +181,9 @@ impl Worker {
             }
             session.budget.is_unlimited =
                 self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire);
-            let longest_wait = if restoring.is_some() { Duration::ZERO } else { IDLE_CHECK };
+            let is_archiving =
+                !session.budget.is_unlimited && self.maintain_archive(&store, &mut archiving)?;
+            let longest_wait = if restoring.is_some() || is_archiving { Duration::ZERO } else { IDLE_CHECK };
             // Reads go on meanwhile: a value that does not match its pointer is not used.
             if let Some(left) = self.control.paused_for() {
                 self.sleep(left.min(longest_wait));

@@ -7,14 +7,11 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::Engine::Embedded;
-use tests::http;
 
 use super::{Archive, assert_restores, files, info, number, wait_for_backup, wait_until_archived};
 
 fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
-    let scrape = http::get(cluster.http(node), "/metrics").body;
-    let prefix = format!("raft_proxy_backup_{name} ");
-    scrape.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
+    cluster.metric(node, &format!("backup_{name}"))
 }
 
 /// Makes the destination unavailable, writes, and makes every node purge its log. Returns the index and digest before

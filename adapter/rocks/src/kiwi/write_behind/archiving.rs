@@ -1,0 +1,92 @@
+//! Maintains the [archive](crate::embedded::offload::archive) between flushes: begins it, adds the values that were
+//! evicted before, and prunes it.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use adapter_api::error::StorageError;
+
+use super::worker::Worker;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::missing::RemoteCursor;
+
+/// This work takes as long as the flush before it, up to this time, so that it keeps pace with any load.
+const MAX_TURN: Duration = Duration::from_millis(250);
+
+/// The progress of the work.
+pub(super) struct Archiving {
+    /// The generation that `cursor` belongs to.
+    store: Weak<Store>,
+    cursor: RemoteCursor,
+    paused_at: Instant,
+}
+
+impl Archiving {
+    pub(super) fn new() -> Self {
+        Self { store: Weak::new(), cursor: RemoteCursor::default(), paused_at: Instant::now() }
+    }
+}
+
+impl Worker {
+    /// Takes one turn. Returns whether more can be done at once.
+    pub(super) fn maintain_archive(
+        &self,
+        store: &Arc<Store>,
+        work: &mut Archiving,
+    ) -> Result<bool, StorageError> {
+        if store.archive.state().is_none() {
+            if !self.control.wants_archive.load(Ordering::Relaxed) {
+                return Ok(false);
+            }
+            self.index.between_runs(|| store.begin_archive())?;
+        }
+        if !work.store.ptr_eq(&Arc::downgrade(store)) {
+            (work.store, work.cursor) = (Arc::downgrade(store), RemoteCursor::default());
+        }
+        let until = Instant::now() + work.paused_at.elapsed().min(MAX_TURN);
+        loop {
+            let goes_on = if store.archive.is_complete() {
+                self.index.prune_archive(store)?
+            } else {
+                self.fill_archive(store, &mut work.cursor)?
+            };
+            work.paused_at = Instant::now();
+            if !goes_on || work.paused_at >= until {
+                return Ok(goes_on);
+            }
+        }
+    }
+
+    /// Copies some values from Kiwi. Returns false if one is missing, which the next turn tries again.
+    fn fill_archive(&self, store: &Store, cursor: &mut RemoteCursor) -> Result<bool, StorageError> {
+        let (remote, next) = store.remote_values_from(cursor)?;
+        let mut needs = Vec::new();
+        for need in remote {
+            if store.archived(None, &need)?.is_none() {
+                needs.push(need);
+            }
+        }
+        let (count, mut values) = (needs.len(), Vec::new());
+        // A value that cannot be fetched must not stop the flushes.
+        let found = self.runtime.block_on(self.fetcher.unhurried().fetch_uncached(needs));
+        let found = found.inspect_err(|error| tracing::debug!(%error, "cannot archive some values for now"));
+        for (need, value) in found.unwrap_or_default() {
+            match value {
+                Some(value) => values.push((need, value)),
+                None => self.losses.note(&need.0),
+            }
+        }
+        store.add_to_archive(&values)?;
+        if values.len() < count {
+            return Ok(false);
+        }
+        if let Some(next) = next {
+            *cursor = next;
+        } else {
+            store.complete_archive()?;
+            tracing::info!("all values are archived, so snapshots are incremental from now on");
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,189 @@
+//! Incremental snapshots of a Kiwi: checkpoints of the index, with its archive of values.
+
+use std::fs::{self, File};
+use std::process::Command;
+
+use adapter::snapshot::{Origin, survey};
+use nix::sys::signal::Signal;
+use rand::Rng;
+use tests::ask::{ask, wait_for, words};
+use tests::cluster::{Cluster, binary};
+use tests::contents;
+use tests::engine::{self, ALL_ON_KIWI, Engine};
+use tests::process::file_bytes;
+
+use super::fill;
+use crate::partial_faults::data_dir;
+
+fn start(engines: &[Engine]) -> Cluster {
+    Cluster::start_shipped(engines, &[ALL_ON_KIWI[0], ALL_ON_KIWI[1], ("raft.keep_entries", "2")])
+}
+
+fn run(cluster: &Cluster, node: usize, line: &str) {
+    ask::<()>(&mut cluster.connect(node), line).unwrap();
+}
+
+fn make_incremental(cluster: &Cluster, node: usize) {
+    run(cluster, node, "CONFIG SET raft.incremental_snapshot_bytes 0");
+    wait_for("the archive", || cluster.backend(node, "snapshots") == "incremental");
+}
+
+/// Takes a snapshot of a single node, and compares it with what its Kiwi has.
+fn assert_snapshot_is_complete(cluster: &Cluster) {
+    cluster.settle();
+    wait_for("a snapshot of the last entry", || {
+        run(cluster, 0, "SAVE");
+        let (index, expected): (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
+        // The node may replace its checkpoint.
+        cluster.signal(0, Signal::SIGSTOP);
+        let paths =
+            fs::read_dir(data_dir(cluster, 0).join("snapshots")).unwrap().map(|entry| entry.unwrap().path());
+        let checkpoints = paths.filter(|path| path.extension().is_some_and(|found| found == "checkpoint"));
+        let found = checkpoints
+            .map(|path| adapter::open_checkpoint(&path).unwrap())
+            .find(|content| content.applied().position.index == index)
+            .map(|content| content.write(Origin::anywhere(), &mut std::io::sink()).unwrap());
+        cluster.signal(0, Signal::SIGCONT);
+        found.inspect(|found| assert_eq!(found.to_string(), expected)).is_some()
+    });
+}
+
+/// Changes a few keys of each type that has values on Kiwi, in each of its layouts.
+fn churn(cluster: &Cluster, rng: &mut impl Rng) {
+    let mut pipeline = redis::pipe();
+    for _ in 0..150 {
+        let [key, other, field] = [6, 6, 4].map(|count| rng.random_range(0..count));
+        let value = rng.random::<u32>().to_string().repeat([1, 1, 1, 30, 2000][rng.random_range(0..5)]);
+        let any = ["s", "h", "l"][rng.random_range(0..3)];
+        let line = match rng.random_range(0..24) {
+            0..3 => format!("SET s{key} {value}"),
+            3 => format!("APPEND s{key} {value}"),
+            4 => format!("SETRANGE s{key} {} {value}", field * 7000),
+            5..9 => format!("HSET h{key} {field} {value}"),
+            9 => format!("HDEL h{key} {field}"),
+            10 => format!("HEXPIRE h{key} 9999 FIELDS 1 {field}"),
+            11 | 12 => format!("RPUSH l{key} pivot {value}"),
+            13 => format!("LPUSH l{key} {value}"),
+            14 => format!("LINSERT l{key} AFTER pivot {value}"),
+            15 => format!("LREM l{key} 1 pivot"),
+            16 => format!("LMOVE l{key} l{other} LEFT RIGHT"),
+            17 => format!("EVAL redis.pcall('RENAME',KEYS[1],KEYS[2]) 2 {any}{key} {any}{other}"),
+            18 => format!("COPY {any}{key} {any}{other} DB 1 REPLACE"),
+            19 => format!("MOVE {any}{key} 1"),
+            20 => "SWAPDB 0 1".to_owned(),
+            21 => format!("DEL {any}{key}"),
+            _ => format!("EXPIRE {any}{key} 9999"),
+        };
+        pipeline.add_command(words(&line));
+    }
+    pipeline.exec(&mut cluster.connect(0)).unwrap();
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_snapshot_has_every_value_through_changes_crashes_and_pruning() {
+    engine::on_each_kiwi(|engine| {
+        let (mut cluster, mut rng) = (start(&[engine]), tests::seed::rng());
+        churn(&cluster, &mut rng);
+        fill(&mut cluster.connect(0), 0..5000, 100);
+        cluster.settle();
+        assert_eq!(cluster.backend(0, "snapshots"), "full");
+        make_incremental(&cluster, 0);
+        for round in 0..6 {
+            assert_snapshot_is_complete(&cluster);
+            churn(&cluster, &mut rng);
+            if round % 3 == 1 {
+                cluster.kill(0);
+                cluster.launch_all();
+            }
+        }
+        let (archive_bytes, ballast) = (|| cluster.metric(0, "storage_archive_bytes"), 10_000..18_000);
+        fill(&mut cluster.connect(0), ballast.clone(), 4000);
+        assert_snapshot_is_complete(&cluster);
+        wait_for("the size of the archive", || archive_bytes() > 32e6);
+        redis::cmd("DEL").arg(Vec::from_iter(ballast)).exec(&mut cluster.connect(0)).unwrap();
+        wait_for("the pruning", || {
+            run(&cluster, 0, "RAFT.NODE COMPACT");
+            archive_bytes() < 4e6
+        });
+        assert_snapshot_is_complete(&cluster);
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_snapshot_costs_what_has_changed_and_needs_no_kiwi() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = start(&[engine]);
+        make_incremental(&cluster, 0);
+        fill(&mut cluster.connect(0), 0..30_000, 1000);
+        cluster.settle();
+        // No compaction is then due within the next two snapshots.
+        run(&cluster, 0, "RAFT.NODE COMPACT");
+        run(&cluster, 0, "SAVE");
+        fill(&mut cluster.connect(0), 500..800, 1000);
+        cluster.settle();
+        let expected: (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
+        cluster.kiwi_mut(0).kill();
+        let before = file_bytes(cluster.pid(0));
+        run(&cluster, 0, "SAVE");
+        let cost = [0, 1].map(|kind| file_bytes(cluster.pid(0))[kind] - before[kind]);
+        assert!(cost.iter().all(|bytes| *bytes < 30_000_000 / 20), "{cost:?}");
+
+        let (from, file) = (format!("127.0.0.1:{}", cluster.nodes[0].port), cluster.dir().join("backup"));
+        let backup = Command::new(binary()).args(["backup", "--from", &from]).arg(&file).output().unwrap();
+        assert!(backup.status.success(), "{backup:?}");
+        assert_eq!(survey(File::open(file).unwrap()).unwrap().trailer.digest.to_string(), expected.1);
+    });
+}
+
+#[test]
+#[ignore = "make test-all: fault injection"]
+fn the_loss_of_all_kiwis_at_once_loses_nothing() {
+    engine::on_each_kiwi(|engine| {
+        let (mut cluster, mut rng) = (start(&[engine; 3]), tests::seed::rng());
+        (0..3).for_each(|node| make_incremental(&cluster, node));
+        churn(&cluster, &mut rng);
+        cluster.settle();
+        let written = cluster.status(0).unwrap().applied;
+        (0..3).for_each(|_| run(&cluster, 0, "INCR counter"));
+        cluster.settle();
+        for node in 0..3 {
+            run(&cluster, node, "SAVE");
+            wait_for("the purge", || cluster.status(node).unwrap().purged >= written);
+        }
+        churn(&cluster, &mut rng);
+        cluster.settle();
+        let expected = contents::of(cluster.nodes[0].port);
+        (0..3).for_each(|node| cluster.kill(node));
+        for node in 0..3 {
+            cluster.kiwi_mut(node).kill();
+            fs::remove_dir_all(cluster.kiwi(node).data_dir()).unwrap();
+        }
+        cluster.launch_all();
+        (0..3).for_each(|node| wait_for("the rebuild", || cluster.log(node).contains("has been rebuilt")));
+        cluster.settle();
+        cluster.leader();
+        assert_eq!(expected.differences(&contents::of(cluster.nodes[0].port)), "");
+        cluster.assert_equal_digests();
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn nothing_is_archived_before_finalization() {
+    let mut cluster = Cluster::prepare(&[Engine::StandIn], &[("raft.incremental_snapshot_bytes", "0")]);
+    cluster.nodes[0].speaks = Some(6);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    cluster.stop(0);
+    cluster.nodes[0].speaks = None;
+    cluster.launch_all();
+    churn(&cluster, &mut tests::seed::rng());
+    // The node and then its worker check once a second.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    assert_eq!(cluster.backend(0, "snapshots"), "full");
+    run(&cluster, 0, "RAFT.CLUSTER VERSION FINALIZE");
+    wait_for("the archive", || cluster.backend(0, "snapshots") == "incremental");
+    assert_snapshot_is_complete(&cluster);
+}
