@@ -92,8 +92,10 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
     fs::write(&path, format!("{text}[node]\nid = 9\n")).unwrap();
     cluster.signal(0, Signal::SIGHUP);
     wait_for("the file is not reloaded", || get(&mut connection, "limits.max_clients") == "60");
+    for line in ["limits.max_clients: 50 -> 60", "need a restart"] {
+        wait_for(line, || cluster.log(0).contains(line));
+    }
     let log = cluster.log(0);
-    assert!(log.contains("limits.max_clients: 50 -> 60"), "{log}");
     let restart: Vec<&str> = log.lines().filter(|line| line.contains("need a restart")).collect();
     assert_eq!(restart.len(), 1, "{log}");
     assert!(restart[0].contains("storage.block_cache_bytes"), "{log}");
