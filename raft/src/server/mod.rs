@@ -221,7 +221,7 @@ impl Server {
                     () = self.credentials.ledger.until_fenced(sender) => return Err(fenced()),
                     received = self.receiving.receive(sender, node, body) => received,
                 };
-                let (answer, is_led) = received.inspect_err(|error| error.report(node.alarms()))?;
+                let (answer, is_led) = received.inspect_err(|error| error.report(&**node))?;
                 if is_led {
                     // The leader sent no heartbeats during the transfer, so the transfer counts as one.
                     self.elections.leader_heard(&self.elections.taking());
@@ -232,7 +232,7 @@ impl Server {
             path::SNAPSHOT_FILES => {
                 let offer = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
                 let accepted = self.receiving.offered(sender, &**node, offer).await;
-                Ok(wire::encode(&accepted.inspect_err(|error| error.report(node.alarms()))?).into())
+                Ok(wire::encode(&accepted.inspect_err(|error| error.report(&**node))?).into())
             }
             path::PROPOSE => {
                 let groups = wire::decode_groups(&read_body(body, self.max_body_bytes).await?)?;

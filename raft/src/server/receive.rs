@@ -52,9 +52,9 @@ pub(crate) enum ReceiveError {
 
 impl ReceiveError {
     /// Raises an alarm if this node is at fault.
-    pub(super) fn report(&self, alarms: &Alarms) {
+    pub(super) fn report(&self, node: &dyn Inbound) {
         if matches!(self, Self::File(_)) {
-            alarms.raise(Kind::CatchUpFailed, self);
+            node.alarms().raise(Kind::CatchUpFailed, self);
         }
     }
 }

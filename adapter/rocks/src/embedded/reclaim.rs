@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use adapter_api::disk::{free_and_total, is_short};
+use adapter_api::disk::is_short;
 
 use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
@@ -130,10 +130,10 @@ impl Reclaimer {
             (self.peak.swap(store.state().live_bytes, Ordering::Relaxed), Arc::clone(&self.peak));
         let (last, completed) = (Arc::clone(&self.last), Arc::clone(&self.completed));
         let work = move |is_stopping: &AtomicBool| {
-            let (began, mut waited, mut free) = (Instant::now(), Duration::ZERO, free_bytes(&store));
+            let (began, mut waited, mut free) = (Instant::now(), Duration::ZERO, store.free_bytes());
             let compacted = store.compact_all(|| {
                 waited += wait_for_release(&store, free, is_stopping);
-                free = free_bytes(&store);
+                free = store.free_bytes();
                 is_stopping.load(Ordering::Acquire)
             });
             let mut pause =
@@ -141,7 +141,7 @@ impl Reclaimer {
             if let Err(error) = &compacted {
                 peak.fetch_max(before, Ordering::Relaxed);
                 tracing::warn!(%error, "cannot reclaim the space of deleted data for now");
-            } else if is_short(free_bytes(&store), store.compaction_bytes()) {
+            } else if is_short(store.free_bytes(), store.compaction_bytes()) {
                 pause = Duration::ZERO;
             }
             let mut last = lock(&last);
@@ -156,16 +156,12 @@ impl Reclaimer {
     }
 }
 
-fn free_bytes(store: &Store) -> u64 {
-    free_and_total(store.db().path()).map_or(u64::MAX, |[free, _]| free)
-}
-
 /// On a short disk, waits until about as many bytes are free as `before`. Returns how long that took.
 fn wait_for_release(store: &Store, before: u64, is_stopping: &AtomicBool) -> Duration {
     let began = Instant::now();
     let is_held =
         |free| before.saturating_sub(free) > MIN_RELEASED && is_short(free, store.compaction_bytes());
-    while is_held(free_bytes(store))
+    while is_held(store.free_bytes())
         && began.elapsed() < RELEASE_TIMEOUT
         && !is_stopping.load(Ordering::Acquire)
     {

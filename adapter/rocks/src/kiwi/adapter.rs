@@ -48,6 +48,7 @@ use super::{prefetch, read_ahead, warm_up};
 use crate::embedded::adapter::{applying, blocking};
 use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
+use crate::embedded::offload::prune;
 use crate::embedded::offload::remote::{RemoteValue, RemoteValues};
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, run_read, run_reads};
@@ -462,9 +463,13 @@ impl Adapter for KiwiAdapter {
     }
 
     fn prepare_checkpoints(&self, directory: &Path, min_bytes: u64) {
-        let wanted = &self.control.wants_archive;
-        let is_possible = || wanted.load(Ordering::Relaxed) || self.index.can_checkpoint(directory);
-        wanted.store(self.index.store().state().live_bytes >= min_bytes && is_possible(), Ordering::Relaxed);
+        let store = self.index.store();
+        let live = store.state().live_bytes;
+        let is_wanted = store.archive.state().is_none()
+            && live >= min_bytes
+            && prune::fits(live, store.free_bytes())
+            && self.index.can_checkpoint(directory);
+        self.control.wants_archive.store(is_wanted, Ordering::Relaxed);
     }
 
     fn has_prepared_checkpoints(&self) -> bool {

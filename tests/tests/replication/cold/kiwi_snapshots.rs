@@ -118,18 +118,24 @@ fn a_snapshot_costs_what_has_changed_and_needs_no_kiwi() {
         make_incremental(&cluster, 0);
         fill(&mut cluster.connect(0), 0..30_000, 1000);
         cluster.settle();
-        // No compaction is then due within the next two snapshots.
-        run(&cluster, 0, "RAFT.NODE COMPACT");
-        run(&cluster, 0, "SAVE");
-        fill(&mut cluster.connect(0), 500..800, 1000);
-        cluster.settle();
+        let mut costs = [500, 1500, 2500].map(|first| {
+            run(&cluster, 0, "RAFT.NODE COMPACT");
+            run(&cluster, 0, "SAVE");
+            fill(&mut cluster.connect(0), first..first + 300, 1000);
+            cluster.settle();
+            let before = file_bytes(cluster.pid(0));
+            run(&cluster, 0, "SAVE");
+            let after = file_bytes(cluster.pid(0));
+            (after[0] - before[0]).max(after[1] - before[1])
+        });
+        // The median, because the counts include any compaction that runs meanwhile.
+        costs.sort_unstable();
+        assert!(costs[1] < 30_000_000 / 20, "{costs:?}");
+
+        run(&cluster, 0, "SET last write");
         let expected: (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
         cluster.kiwi_mut(0).kill();
-        let before = file_bytes(cluster.pid(0));
         run(&cluster, 0, "SAVE");
-        let cost = [0, 1].map(|kind| file_bytes(cluster.pid(0))[kind] - before[kind]);
-        assert!(cost.iter().all(|bytes| *bytes < 30_000_000 / 20), "{cost:?}");
-
         let (from, file) = (format!("127.0.0.1:{}", cluster.nodes[0].port), cluster.dir().join("backup"));
         let backup = Command::new(binary()).args(["backup", "--from", &from]).arg(&file).output().unwrap();
         assert!(backup.status.success(), "{backup:?}");

@@ -50,11 +50,12 @@ fn a_transfer_resumes_after_a_restart_and_with_a_newer_checkpoint() {
     }
     cluster.launch(away);
     cluster.assert_equal_digests();
+    wait_for("the installation", || cluster.log(away).contains("snapshot_installed"));
     let log = cluster.log(away);
     let resumed = log.lines().rfind(|line| line.contains("resuming a snapshot transfer")).unwrap();
     assert!(resumed.rsplit_once("from=").unwrap().1.parse::<u64>().unwrap() > ARRIVED, "{resumed}");
     assert!(!incoming.exists());
-    assert!(log.contains("snapshot_installed") && !log.contains("could not be installed"), "{log}");
+    assert!(!log.contains("could not be installed"), "{log}");
 }
 
 #[test]
@@ -71,6 +72,7 @@ fn corrupt_files_are_not_installed_and_the_stream_follows() {
         .unwrap();
     cluster.launch(away);
     cluster.assert_equal_digests();
+    wait_for("the installation", || cluster.log(away).contains("snapshot_installed"));
     let log = cluster.log(away);
     assert!(
         log.lines().any(|line| line.contains("could not be installed") && line.contains("checksum")),

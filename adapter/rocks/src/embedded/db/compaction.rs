@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use adapter_api::EngineStats;
+use adapter_api::disk::free_and_total;
 use adapter_api::error::StorageError;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, Range};
 
@@ -24,6 +25,11 @@ impl Store {
     /// The size of the [archive](crate::embedded::offload::archive)'s files, in bytes.
     pub(crate) fn archive_bytes(&self) -> u64 {
         self.archive.state().and_then(|_| self.db.property_int_value(FILE_BYTES).ok()?).unwrap_or(0)
+    }
+
+    /// The free space on the store's disk.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        free_and_total(self.db.path()).map_or(u64::MAX, |[free, _]| free)
     }
 
     /// About how many bytes are in memory and in no SST file yet.

@@ -26,7 +26,7 @@ pub(crate) mod evict;
 pub(crate) mod flush_batch;
 pub(crate) mod missing;
 pub(crate) mod placement;
-mod prune;
+pub(crate) mod prune;
 pub(crate) mod remote;
 pub(crate) mod value_ref;
 pub(crate) mod worker_state;

@@ -5,6 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
+use adapter_api::disk::is_short;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::Direction;
 use rocksdb::{Snapshot, WriteBatch};
@@ -19,9 +20,11 @@ use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::{damaged, storage};
 
-/// The archive may exceed the live data by one part in this many, and by [`MIN_EXCESS`].
+/// The archive may exceed the live data by one part in this many unless the disk is short, and by [`MIN_EXCESS`].
 const EXCESS_DIVISOR: u64 = 4;
 const MIN_EXCESS: u64 = 16 << 20;
+/// The space that a new archive leaves for the log and for compactions.
+const MIN_SPARE: u64 = 1 << 30;
 /// The limits of one step.
 const STEP_VALUES: usize = 4096;
 const STEP_BYTES: u64 = 4 << 20;
@@ -36,8 +39,14 @@ pub(super) struct Pass {
     removed: u64,
 }
 
-fn is_due(archived: u64, live: u64) -> bool {
-    archived.saturating_sub(live) > (live / EXCESS_DIVISOR).max(MIN_EXCESS)
+/// Whether an archive may begin. One that cannot be completed would take the room of the next dump.
+pub(crate) fn fits(live: u64, free: u64) -> bool {
+    free >= live + live / EXCESS_DIVISOR + MIN_SPARE
+}
+
+fn is_due(archived: u64, live: u64, is_disk_short: impl FnOnce() -> bool) -> bool {
+    let excess = archived.saturating_sub(live);
+    excess > MIN_EXCESS && (excess > live / EXCESS_DIVISOR || is_disk_short())
 }
 
 impl Store {
@@ -48,10 +57,11 @@ impl Store {
         else {
             return Ok(Some(0));
         };
+        let is_disk_short = || is_short(self.free_bytes(), self.compaction_bytes());
         let mut pass = match state.pruning.take() {
             Some(pass) => pass,
             // The keys of a flushed database would still keep their values.
-            None if is_due(state.bytes, live_bytes) && databases.dropped().is_empty() => {
+            None if is_due(state.bytes, live_bytes, is_disk_short) && databases.dropped().is_empty() => {
                 state.bytes = 0;
                 Pass { from: PREFIX.to_vec(), live: live_bytes, kept: 0, removed: 0 }
             }
@@ -117,9 +127,17 @@ mod tests {
     use crate::embedded::tests::around;
 
     #[test]
-    fn a_pass_is_due_above_both_limits() {
-        for (live, excess) in [(0, MIN_EXCESS), (1 << 30, (1 << 30) / EXCESS_DIVISOR)] {
-            assert_eq!(around(live + excess).map(|archived| is_due(archived, live)), [false, false, true]);
+    fn a_pass_is_due_above_the_allowed_excess() {
+        for (live, is_short, excess) in
+            [(0, false, MIN_EXCESS), (1 << 30, false, 1 << 28), (1 << 30, true, MIN_EXCESS)]
+        {
+            let due = around(live + excess).map(|archived| is_due(archived, live, || is_short));
+            assert_eq!(due, [false, false, true]);
         }
+    }
+
+    #[test]
+    fn an_archive_begins_only_with_room_for_its_excess() {
+        assert_eq!(around(500 + MIN_SPARE).map(|free| fits(400, free)), [false, true, true]);
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct Control {
     pub(crate) draining: AtomicBool,
     /// A flush is in progress.
     pub(crate) busy: AtomicBool,
-    /// Evicted values are to be archived.
+    /// The index has no archive, and is to begin one.
     pub(crate) wants_archive: AtomicBool,
     /// Held while the index is changed by a run or replaced by a snapshot.
     pub(crate) writer: tokio::sync::Mutex<()>,
