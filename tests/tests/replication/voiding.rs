@@ -278,10 +278,12 @@ fn a_node_that_is_killed_repeatedly_on_a_harmless_entry_resumes_by_itself() {
     cluster.nodes[2].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
     // An abort leaves the same traces as `kill -9` during the command.
     let () = ask(&mut client, "SET hidden-key fault:abort").unwrap();
-    for _ in 0..4 {
+    // The first death is recorded only if its run begins with an entry that was in the log at the start.
+    wait_for("two deaths after a recorded one", || {
         cluster.launch(2);
         assert_eq!(cluster.wait_for_end(2), None);
-    }
+        cluster.log(2).matches("the last process died").count() == 2
+    });
     cluster.nodes[2].environment.clear();
     cluster.launch(2);
     assert_content(&cluster, Some("fault:abort"));
