@@ -38,10 +38,10 @@ pub(crate) async fn expire_keys<C: Consensus>(
     route: impl Fn() -> Route + Send,
 ) {
     let took = metrics::histogram!("raft_proxy_expire_duration_seconds");
-    let mut slow_limit = MIN_EXPIRE_KEYS;
+    let mut slow = SlowBatches::NEW;
     loop {
         let is_due = route() == Route::Here && active_expiry::is_on();
-        let more = is_due && expire_some(&*adapter, &proposer, clock.now_ms(), &mut slow_limit, &took).await;
+        let more = is_due && expire_some(&*adapter, &proposer, clock.now_ms(), &mut slow, &took).await;
         if !more {
             beat(EXPIRE_INTERVAL).await;
         }
@@ -53,12 +53,12 @@ async fn expire_some<C: Consensus>(
     adapter: &dyn Adapter,
     proposer: &Arc<Proposer<C>>,
     now_ms: u64,
-    slow_limit: &mut usize,
+    slow: &mut SlowBatches,
     took: &Histogram,
 ) -> bool {
     let began = Instant::now();
     let is_slow = adapter.has_slow_disk();
-    let limit = if is_slow { *slow_limit } else { EXPIRE_KEYS };
+    let limit = if is_slow { slow.limit } else { EXPIRE_KEYS };
     let due = match adapter.due_keys(now_ms, limit).await {
         Ok(due) => due,
         Err(error) => {
@@ -72,7 +72,7 @@ async fn expire_some<C: Consensus>(
     let proposed = proposer.propose(command::expire_due(&due)).await;
     took.record(began.elapsed());
     if is_slow {
-        *slow_limit = next_limit(due.len(), began.elapsed());
+        slow.record(due.len(), began.elapsed());
     }
     match proposed {
         // One command deletes only some of a hash's expired fields, so more may remain.
@@ -86,10 +86,21 @@ async fn expire_some<C: Consensus>(
     }
 }
 
-/// The size of the next batch on a slow disk, given the last one.
-fn next_limit(keys: usize, took: Duration) -> usize {
-    let factor = EXPIRE_TIME.div_duration_f64(took).min(2.0);
-    ((keys as f64 * factor) as usize).clamp(MIN_EXPIRE_KEYS, EXPIRE_KEYS)
+/// The size of expiry batches on a slow disk.
+struct SlowBatches {
+    limit: usize,
+    /// An upper bound of the commit's round trip, which a smaller batch would not shorten.
+    fastest: Duration,
+}
+
+impl SlowBatches {
+    const NEW: Self = Self { limit: MIN_EXPIRE_KEYS, fastest: Duration::MAX };
+
+    fn record(&mut self, keys: usize, took: Duration) {
+        self.fastest = self.fastest.min(took);
+        let factor = EXPIRE_TIME.max(self.fastest * 5 / 4).div_duration_f64(took).min(2.0);
+        self.limit = ((keys as f64 * factor) as usize).clamp(MIN_EXPIRE_KEYS, EXPIRE_KEYS);
+    }
 }
 
 /// How many keys and fields were removed.
@@ -161,7 +172,12 @@ mod tests {
 
     #[test]
     fn an_expiry_batch_follows_the_time_of_the_last_within_its_limits() {
-        let after = |(keys, halves): (usize, u32)| next_limit(keys, EXPIRE_TIME / 2 * halves);
+        let mut slow = SlowBatches::NEW;
+        let mut after = |(keys, halves): (usize, u32)| {
+            slow.record(keys, EXPIRE_TIME / 2 * halves);
+            slow.limit
+        };
+        assert_eq!([(64, 8), (80, 8), (100, 10)].map(&mut after), [80, 100, 100], "between distant nodes");
         assert_eq!([(200, 0), (200, 2), (200, 4), (200, 100), (300, 1)].map(after), [400, 200, 100, 64, 512]);
     }
 }

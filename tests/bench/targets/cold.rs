@@ -39,14 +39,18 @@ const ROWS: [(&str, &str); 5] = [
     ("cold SET", "SET s:{r} {any}"),
 ];
 
+fn pids(cluster: &Cluster) -> Vec<u32> {
+    (0..cluster.nodes.len()).map(|node| cluster.pid(node)).collect()
+}
+
 fn fill(port: u16) {
     let value = "v".repeat(VALUE_BYTES);
     let commands = format!("<<SET s:{{e}} {value}; HSET h:{{e}} field {value};>>");
     Connection::open(port).fill(&commands, FIRST..FIRST + KEYS).unwrap();
 }
 
-fn start_nodes(plan: &Plan, more: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
+fn start_nodes(plan: &Plan, count: usize, more: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&vec![Engine::Embedded; count], &[]).with_shipped_config("");
     for (name, value) in CACHES.iter().chain(more).chain(&plan.settings()) {
         cluster.nodes.iter_mut().for_each(|node| node.set(name, value));
     }
@@ -55,7 +59,7 @@ fn start_nodes(plan: &Plan, more: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
     cluster.wait_for_newest_version();
     fill(cluster.nodes[cluster.leader()].port);
     cluster.settle();
-    settle(&[0, 1, 2].map(|node| cluster.pid(node)));
+    settle(&pids(&cluster));
     disks.iter().for_each(|disk| disk.set_read_latency(CLOUD_LATENCY));
     (cluster, disks)
 }
@@ -80,22 +84,24 @@ fn start_kvrocks(cluster: &Cluster) -> (Process, System, Disk) {
 
 pub(super) fn measure(plan: &Plan, table: &mut Table) {
     if ROWS.iter().any(|(name, _)| plan.includes(name)) {
-        rates(plan, table);
+        // Only a single node has the cores to itself, as Kvrocks has and as each node has in production.
+        rates(plan, table, 1, "one node");
+        rates(plan, table, 3, "three nodes");
     }
     if plan.includes("pause") {
         pauses(plan, table);
     }
 }
 
-fn rates(plan: &Plan, table: &mut Table) {
+fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
     let columns = ["Kvrocks per second", "its reads in flight", "per second", "ratio", "reads in flight"];
-    table.start("Cold data: three nodes and one Kvrocks, 50 clients", &columns);
+    table.start(&format!("Cold data: {title} and one Kvrocks, 50 clients"), &columns);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let (cluster, disks) = start_nodes(plan, &[]);
+    let (cluster, disks) = start_nodes(plan, count, &[]);
     let (_process, kvrocks, its_disk) = start_kvrocks(&cluster);
     for (round, (name, text)) in ROWS.into_iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
         let run = |system: &System, disk: &Disk| {
-            settle(&[cluster.pid(0), cluster.pid(1), cluster.pid(2), kvrocks.pids[0]]);
+            settle(&[pids(&cluster), kvrocks.pids.clone()].concat());
             disk.take_cold_reads();
             let found = runtime.block_on(sample(
                 system,
@@ -118,7 +124,7 @@ fn rates(plan: &Plan, table: &mut Table) {
 fn pauses(plan: &Plan, table: &mut Table) {
     table.start("Cold data: the longest wait of a SET of a hot key", &["elections", "ms"]);
     // The leader's record cache has room for the keys that it reads before it writes them.
-    let (mut cluster, _disks) = start_nodes(plan, &[("storage.record_cache_bytes", "48MiB")]);
+    let (mut cluster, _disks) = start_nodes(plan, 3, &[("storage.record_cache_bytes", "48MiB")]);
     let mut connection = Connection::open(cluster.nodes[cluster.leader()].port);
     let mut mget = String::new();
     for_elements("MGET <<s:{e}>>", FIRST..FIRST + 2000, &mut mget);
@@ -156,7 +162,7 @@ fn beside_writer(cluster: &Cluster, work: impl FnOnce() -> Result<(), String>) -
 }
 
 fn expiry(cluster: &Cluster) -> Result<Measured, String> {
-    const TTL: Duration = Duration::from_secs(15);
+    const TTL: Duration = Duration::from_secs(25);
     let leader = cluster.leader();
     let (mut connection, value) = (Connection::open(cluster.nodes[leader].port), "v".repeat(VALUE_BYTES));
     let due = Instant::now() + TTL;

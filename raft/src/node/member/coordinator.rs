@@ -29,6 +29,13 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// After each slice, the pass rests this many times as long as the members took to read it.
 const REST: u32 = 9;
+/// The same for a pass that has outlasted `raft.compare_interval`, and [`OVERDUE_AFTER`].
+const OVERDUE_REST: u32 = 1;
+const OVERDUE_AFTER: Duration = Duration::from_secs(10);
+
+fn rest_factor(elapsed: Duration, interval: Duration) -> u32 {
+    if !interval.is_zero() && elapsed > interval.max(OVERDUE_AFTER) { OVERDUE_REST } else { REST }
+}
 /// The number of entries by which each attempt schedules a slice ahead of the log.
 const MARGINS: [u64; 7] = [0, 8, 32, 128, 512, 2048, 8192];
 /// How long to wait for client writes to reach a slice's index before padding the log with no-op entries.
@@ -80,7 +87,7 @@ impl Coordinator {
         if joined.values().any(|has_joined| !has_joined) || !self.has_majority(&tally) {
             return None;
         }
-        let mut from = SliceStart::default();
+        let (mut from, pass_began) = (SliceStart::default(), Instant::now());
         if min_index == 0
             && let Some(Bookmark { next, index }) = self.bookmark(pass, &tally.members()).await
         {
@@ -95,7 +102,8 @@ impl Coordinator {
             let members = self.schedule(pass, &tally, from).await?;
             let began = Instant::now();
             let summaries = self.summaries(pass, members).await;
-            let resumes = Instant::now() + began.elapsed() * REST;
+            let rest = rest_factor(pass_began.elapsed(), self.replica.config.load().raft.compare_interval);
+            let resumes = Instant::now() + began.elapsed() * rest;
             tally.split(|member| summaries.get(&member).map(|summary| summary.digest));
             let own = summaries.get(&self.replica.id).filter(|_| self.has_majority(&tally))?;
             let next = summaries.values().filter_map(|summary| summary.next).min();
@@ -186,5 +194,17 @@ impl Coordinator {
             tokio::join!(ask(&self.replica.leadership, others, &request, ANSWER_TIMEOUT), own);
         answers.extend(own.and_then(|answer| Some((id, wire::decode(&answer).ok()?))));
         answers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overdue_pass_rests_less() {
+        let factor =
+            |times: [u64; 2]| rest_factor(Duration::from_secs(times[0]), Duration::from_secs(times[1]));
+        assert_eq!([[60, 60], [61, 60], [10, 1], [11, 1], [61, 0]].map(factor), [9, 1, 9, 1, 9]);
     }
 }

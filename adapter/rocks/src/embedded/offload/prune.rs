@@ -20,8 +20,9 @@ use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::{damaged, storage};
 
-/// The archive may exceed the live data by one part in this many unless the disk is short, and by [`MIN_EXCESS`].
+/// The archive may exceed the live data by one part in this many, and by [`MIN_EXCESS`].
 const EXCESS_DIVISOR: u64 = 4;
+const SHORT_DISK_DIVISOR: u64 = 32;
 const MIN_EXCESS: u64 = 16 << 20;
 /// The space that a new archive leaves for the log and for compactions.
 const MIN_SPARE: u64 = 1 << 30;
@@ -46,7 +47,7 @@ pub(crate) fn fits(live: u64, free: u64) -> bool {
 
 fn is_due(archived: u64, live: u64, is_disk_short: impl FnOnce() -> bool) -> bool {
     let excess = archived.saturating_sub(live);
-    excess > MIN_EXCESS && (excess > live / EXCESS_DIVISOR || is_disk_short())
+    excess > MIN_EXCESS.max(live / SHORT_DISK_DIVISOR) && (excess > live / EXCESS_DIVISOR || is_disk_short())
 }
 
 impl Store {
@@ -128,9 +129,12 @@ mod tests {
 
     #[test]
     fn a_pass_is_due_above_the_allowed_excess() {
-        for (live, is_short, excess) in
-            [(0, false, MIN_EXCESS), (1 << 30, false, 1 << 28), (1 << 30, true, MIN_EXCESS)]
-        {
+        for (live, is_short, excess) in [
+            (0, false, MIN_EXCESS),
+            (1 << 30, false, 1 << 28),
+            (0, true, MIN_EXCESS),
+            (1 << 30, true, 1 << 25),
+        ] {
             let due = around(live + excess).map(|archived| is_due(archived, live, || is_short));
             assert_eq!(due, [false, false, true]);
         }

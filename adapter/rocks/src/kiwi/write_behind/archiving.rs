@@ -20,11 +20,18 @@ pub(super) struct Archiving {
     store: Weak<Store>,
     cursor: RemoteCursor,
     paused_at: Instant,
+    /// The last fetch has failed, and that was logged.
+    is_failing: bool,
 }
 
 impl Archiving {
     pub(super) fn new() -> Self {
-        Self { store: Weak::new(), cursor: RemoteCursor::default(), paused_at: Instant::now() }
+        Self {
+            store: Weak::new(),
+            cursor: RemoteCursor::default(),
+            paused_at: Instant::now(),
+            is_failing: false,
+        }
     }
 }
 
@@ -49,7 +56,7 @@ impl Worker {
             let goes_on = if store.archive.is_complete() {
                 self.index.prune_archive(store)?
             } else {
-                self.fill_archive(store, &mut work.cursor)?
+                self.fill_archive(store, work)?
             };
             work.paused_at = Instant::now();
             if !goes_on || work.paused_at >= until {
@@ -59,8 +66,8 @@ impl Worker {
     }
 
     /// Copies some values from Kiwi. Returns false if one is missing, which the next turn tries again.
-    fn fill_archive(&self, store: &Store, cursor: &mut RemoteCursor) -> Result<bool, StorageError> {
-        let (remote, next) = store.remote_values_from(cursor)?;
+    fn fill_archive(&self, store: &Store, work: &mut Archiving) -> Result<bool, StorageError> {
+        let (remote, next) = store.remote_values_from(&work.cursor)?;
         let mut needs = Vec::new();
         for need in remote {
             if store.archived(None, &need)?.is_none() {
@@ -70,7 +77,9 @@ impl Worker {
         let (count, mut values) = (needs.len(), Vec::new());
         // A value that cannot be fetched must not stop the flushes.
         let found = self.runtime.block_on(self.fetcher.unhurried().fetch_uncached(needs));
-        let found = found.inspect_err(|error| tracing::debug!(%error, "cannot archive some values for now"));
+        if let (false, Err(error)) = (std::mem::replace(&mut work.is_failing, found.is_err()), &found) {
+            tracing::warn!(%error, "cannot archive some values for now, so snapshots remain full dumps");
+        }
         for (need, value) in found.unwrap_or_default() {
             match value {
                 Some(value) => values.push((need, value)),
@@ -82,7 +91,7 @@ impl Worker {
             return Ok(false);
         }
         if let Some(next) = next {
-            *cursor = next;
+            work.cursor = next;
         } else {
             store.complete_archive()?;
             tracing::info!("all values are archived, so snapshots are incremental from now on");

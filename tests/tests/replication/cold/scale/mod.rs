@@ -99,8 +99,17 @@ fn load(cluster: &Cluster, keys: u64) {
             scope.spawn(move || workload::create(&mut connection, (first..keys).step_by(LOADERS as usize)));
         }
     });
-    (0..3).for_each(|node| catch_up(cluster, node));
-    cluster.settle();
+    settle(cluster);
+}
+
+fn settle(cluster: &Cluster) {
+    for node in 0..3 {
+        catch_up(cluster, node);
+        if cluster.nodes[node].engine.is_kiwi() {
+            wait_long(cluster, "the flushes to Kiwi", || cluster.backend(node, "pending_changes") == "0");
+            wait_long(cluster, "the archive", || cluster.backend(node, "snapshots") == "incremental");
+        }
+    }
 }
 
 /// Changes 1 % of the keys between two snapshots.
@@ -118,7 +127,7 @@ fn measure_snapshot(cluster: &Cluster, keys: u64) {
     (0..3).for_each(|node| ask(&mut cluster.connect(node), "SAVE").unwrap());
     let start = quiet_bytes();
     workload::create(&mut connection, (0..keys).step_by(99));
-    cluster.settle();
+    settle(cluster);
     let (before, began) = (quiet_bytes(), Instant::now());
     ask::<()>(&mut connection, "SAVE").unwrap();
     let (after, took) = (file_bytes(pid), began.elapsed());
