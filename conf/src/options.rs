@@ -668,7 +668,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         "Values that were set with CONFIG SET and that CONFIG GET returns under their Redis names. They have no effect.",
         |c| c.redis.parameters.to_string(),
         |c, t| put(&mut c.redis.parameters.values, InertParameters::parse(t).map(|parsed| parsed.values))),
-    live!("log" "level", "levels", "error, warn, info; also by target, as in info,openraft=warn", Text,
+    live!("log" "level", "levels", "error, warn, info, debug; also by target, as in info,openraft=warn", Text,
         "The log level.",
         |c| c.log.level.clone(),
         |c, t| put(&mut c.log.level, non_empty(t))),

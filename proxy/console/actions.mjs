@@ -103,7 +103,7 @@ const ACTIONS = {
 let toastTimer;
 
 /** @param {string} text */
-function toast(text) {
+export function toast(text) {
   const element = byId('toast', HTMLElement);
   element.textContent = text;
   clearTimeout(toastTimer);

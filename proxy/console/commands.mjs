@@ -36,6 +36,15 @@ export const withLineBreaks = (text) => text.replace(/\\\\|(\\r)?\\n/g, (escape)
 export const glob = (pattern) => pattern.replace(/\\(x[0-9a-f]{2}|[nrt])|\\.?/g, (escape, known) => (known ? escape : escaped(escape)));
 
 /**
+ * The only key that a typed pattern can match, as an argument; null if it has a wildcard.
+ * @param {string} pattern
+ */
+export function exactName(pattern) {
+  if (!/^(\\.|[^\\*?[])+$/.test(pattern)) return null;
+  return pattern.replace(/\\(?:x[0-9a-f]{2}|[\\nrt]|(.))/g, (escape, literal) => literal ?? escape);
+}
+
+/**
  * @param {number} database
  * @param {string[]} commands Lines with the quoting of redis-cli.
  * @param {boolean} confirmed

@@ -4,8 +4,8 @@ import { capital, plural } from './format.mjs';
 
 /** @type {Record<string, string>} The headlines of the conditions that rule out membership changes. */
 const UNAVAILABLE = { 'no-cluster': 'No cluster', removed: 'Removed', 'no-quorum': 'No quorum', 'no-leader': 'No leader' };
-/** @type {Record<string, string>} The headlines of the other conditions that refuse writes. */
-const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading' };
+/** @type {Record<string, string>} The headlines of the other conditions that restrict clients. */
+const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading', 'not-replicated': 'Not replicated' };
 
 /**
  * @param {Cluster} cluster

@@ -1,8 +1,9 @@
 // The key browser.
 
 import { openDialog } from './actions.mjs';
-import { change, chunks, errorOf, glob, integerOf, read, readAll } from './commands.mjs';
+import { change, chunks, errorOf, exactName, glob, integerOf, read, readAll } from './commands.mjs';
 import { h } from './dom.mjs';
+import { editor, expiryButton } from './editing.mjs';
 import { bytes, duration } from './format.mjs';
 import { button, code, databaseInput, input, paginate, toolbar } from './panel.mjs';
 import { rankingCards } from './ranking.mjs';
@@ -32,6 +33,9 @@ async function search(database, pattern, cursor) {
     if (next === '0' || keys.length >= PAGE_KEYS || performance.now() > deadline) return { keys: keys.sort(), next: next === '0' ? null : cursor };
   }
 }
+
+/** @type {(database: number, key: string) => Promise<{keys: string[], next: null}>} */
+const lookUp = async (database, key) => ({ keys: await read(database, 'TYPE', key) === 'none' ? [] : [key], next: null });
 
 /**
  * @param {number} database
@@ -67,20 +71,25 @@ export function keyBrowser() {
     },
   });
 
-  /** @type {KeyLink} */
-  const link = (number, key) => button(code(key, 200), () => {
-    const value = h('div');
-    detail.replaceChildren(card('Value', { tools: button('Delete', () => remove(number, key)) }, h('div.stack', {}, h('p', {}, code(key)), value)));
+  /** @type {(number: number, key: string) => void} */
+  function show(number, key) {
+    const [value, tools] = [h('div'), h('div.buttons', {}, expiryButton(number, key, refresh), button('Delete', () => remove(number, key)))];
+    detail.replaceChildren(card('Value', { tools }, h('div.stack', {}, h('p', {}, code(key)), value)));
     detail.scrollIntoView({ block: 'nearest' });
-    paginate(value, (cursor) => loadValue(number, key, cursor));
-  }, 'button.link');
+    paginate(value, async (cursor) => loadValue(number, key, cursor, await editor(number, key, () => show(number, key))));
+  }
+
+  /** @type {KeyLink} */
+  const link = (number, key) => button(code(key, 200), () => show(number, key), 'button.link');
 
   const selection = () => ({ database: Number(database.value), pattern: glob(pattern.value) || '*' });
 
   function refresh() {
-    const { database, pattern } = selection();
+    const name = exactName(pattern.value);
+    const { database, pattern: match } = selection();
     paginate(list, async (cursor) => {
-      const { keys, next } = await search(database, pattern, cursor);
+      const { keys, next } = await (name === null ? search(database, match, cursor) : lookUp(database, name));
+      if (name !== null && keys.length > 0) show(database, name);
       if (keys.length > 0) return { content: await describe(database, keys, link), next };
       if (next) return { content: empty('No match yet', 'Next searches further.'), next };
       return { content: empty(cursor ? 'No more keys' : 'No keys', 'The search is complete.'), next };

@@ -1,7 +1,7 @@
 // The members, and the links between them.
 
 import { h } from './dom.mjs';
-import { bytes, capital, duration, latency, whole } from './format.mjs';
+import { bytes, capital, duration, latency, plural, whole } from './format.mjs';
 import { alarmsOf, lagOf, stateOf, verdict } from './health.mjs';
 import { card, empty, status, table } from './widgets.mjs';
 
@@ -68,9 +68,15 @@ function cells(cluster, member) {
     [status(state.tone, capital(state.text)), alarms],
     node ? whole(node.applied) : '–',
     lag === null ? '–' : whole(lag),
-    node ? bytes(node.storage.bytes) : '–',
+    dataOf(cluster, id),
     node ? [duration(node.uptime_seconds), h('small', {}, `v${node.program}`)] : '–',
   ];
+}
+
+/** @type {(cluster: Cluster, id: number) => Child} */
+export function dataOf({ contents }, id) {
+  const content = contents[id];
+  return content ? [plural(content.keys, 'key'), content.bytes !== null && h('small', {}, bytes(content.bytes))] : '–';
 }
 
 /** @type {Record<string, Tone>} */

@@ -5,10 +5,10 @@ import { chartCard } from './charts.mjs';
 import { clientList } from './clients.mjs';
 import { configuration } from './configuration.mjs';
 import { h } from './dom.mjs';
-import { bytes, capital, clock, whole } from './format.mjs';
+import { capital, clock, duration, whole } from './format.mjs';
 import { tolerance, verdict, votes } from './health.mjs';
 import { keyBrowser } from './keys.mjs';
-import { linksCard, membersCard } from './members.mjs';
+import { dataOf, linksCard, membersCard } from './members.mjs';
 import { panel } from './panel.mjs';
 import { commandPrompt } from './prompt.mjs';
 import { slowLogCard } from './slow-log.mjs';
@@ -72,13 +72,15 @@ export const PAGES = {
 function summary({ stale }, cluster) {
   const [{ tone, title, detail }, { node, members }] = [verdict(cluster), cluster];
   const [{ total, answering }, isMember] = [votes(members), node.cluster_id !== '' && !['standalone', 'removed'].includes(node.role)];
+  const equal = Math.max(0, ...Object.values(cluster.contents).map((content) => content?.equal_ms ?? 0));
   const headline = stale ? [h('h2', {}, 'Unknown'), h('p', {}, `The last known state was “${title}”.`)] : [h('h2', {}, title), h('p', {}, detail)];
   return h('section.card.summary', { 'data-key': 'summary', 'aria-label': 'Summary' },
     h(`div.verdict.${stale ? 'neutral' : tone}`, { role: 'status' }, headline),
     facts('tiles', [
       isMember && ['Leader', node.leader === null ? 'None' : `Node ${node.leader}`, `Term ${whole(node.term)}`],
       isMember && ['Voters up', `${answering} of ${total}`, capital(tolerance(members))],
-      ['Data', bytes(node.storage.bytes), `${capital(node.storage_kind)} engine`],
+      ['Data', dataOf(cluster, node.id)],
+      members.length > 1 && ['Compared equal', equal ? `${duration((cluster.time_ms - equal) / 1000)} ago` : 'Not yet', 'All content of the replicas'],
     ]));
 }
 

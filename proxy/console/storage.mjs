@@ -13,7 +13,7 @@ export function storageCard({ node }) {
   return card('Storage', { note: `On node ${node.id}` }, facts('list', [
     ['State', status(ok ? 'good' : 'bad', ok ? 'Up' : 'Failed'), ok ? undefined : detail],
     ['Engine', capital(node.storage_kind)],
-    ['Size', bytes(size)],
+    ['Size on disk', bytes(size)],
     node.role !== 'standalone' && ['Last snapshot', node.snapshot > 0 ? `At index ${whole(node.snapshot)}` : 'None'],
   ]));
 }

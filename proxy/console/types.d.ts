@@ -11,6 +11,9 @@ type Command = (string | number)[];
 /** A button that shows a key's value. */
 type KeyLink = (database: number, key: string) => HTMLElement;
 
+/** A button that edits a text, and runs the command for the new one. */
+type Editor = (text: string, command: (text: string) => Command) => Child;
+
 interface NodeStatus {
   id: number;
   cluster_id: string;
@@ -45,6 +48,8 @@ interface Cluster {
   node: NodeStatus;
   members: Member[];
   health: Health;
+  /** By member id. `bytes` is the logical size, and `equal_ms` when the replicas last compared equal. */
+  contents: Record<number, { keys: number; bytes: number | null; equal_ms: number | null } | undefined>;
   conditions: { name: string; severity: string; node: number | null; message: string; remedy: string }[];
   /** `cluster.size`; 0 if the members have fixed ids. */
   size: number;

@@ -2,6 +2,9 @@
 
 import { RequestError } from './api.mjs';
 import { chunks, escaped, formatReply, integerOf, read, readAll, unescaped } from './commands.mjs';
+import { h } from './dom.mjs';
+import { copyButton } from './editing.mjs';
+import { indented } from './json.mjs';
 import { code } from './panel.mjs';
 import { empty, table } from './widgets.mjs';
 
@@ -10,23 +13,41 @@ const PAGE_BYTES = 16_384;
 
 /**
  * @typedef {{content: Child, next: string | null}} Page
- * @typedef {(database: number, key: string, cursor: string, count: number) => Promise<Page>} Loader
+ * @typedef {(database: number, key: string, cursor: string, count: number, edit: Editor) => Promise<Page>} Loader
+ * @typedef {(key: string, row: string[], text: string) => Command} Setter Replaces the last cell of a row.
  */
 
 /**
  * @param {string[]} labels
  * @param {Reply[][]} rows
+ * @param {(row: Reply[]) => Child} tools
  */
-function elements(labels, rows) {
+function elements(labels, rows, tools = () => null) {
   /** @param {Reply} reply */
   const cell = (reply) => code(typeof reply === 'string' ? reply : String(integerOf(reply) ?? formatReply(reply)));
-  return table(labels.map((label) => ({ label })), rows.map((row, key) => ({ key, cells: row.map(cell) })));
+  /** @param {Reply[]} row */
+  const cells = (row) => row.map((reply, index) => [cell(reply), index === row.length - 1 && tools(row)]);
+  return table(labels.map((label) => ({ label })), rows.map((row, key) => ({ key, cells: cells(row) })));
 }
 
-/** @type {(command: string, labels: string[]) => Loader} */
-const scanned = (command, labels) => async (database, key, cursor, count) => {
+/** @type {(edit: Editor, key: string, set?: Setter) => (row: Reply[]) => Child} */
+const editLast = (edit, key, set) => (row) =>
+  set && row.every((cell) => typeof cell === 'string') && edit(row[row.length - 1], (text) => set(key, row, text));
+
+/**
+ * Indents escaped text, and keeps its escapes. Returns null unless it is a JSON object or array.
+ * @param {string} text
+ */
+function formatted(text) {
+  // Escaped bytes pass as plain text behind a marker. The node escapes the marker itself, so it cannot occur otherwise.
+  const plain = indented(unescaped(text.replace(/\\\\|\\x/g, (escape) => (escape === '\\x' ? '\uffff' : escape))));
+  return plain && escaped(plain).replaceAll('\uffff', '\\x');
+}
+
+/** @type {(command: string, labels: string[], set?: Setter) => Loader} */
+const scanned = (command, labels, set) => async (database, key, cursor, count, edit) => {
   const [next, items] = await read(database, command, key, cursor || 0, 'COUNT', count);
-  return { content: elements(labels, chunks(items, labels.length)), next: next === '0' ? null : next };
+  return { content: elements(labels, chunks(items, labels.length), editLast(edit, key, set)), next: next === '0' ? null : next };
 };
 
 /**
@@ -35,19 +56,23 @@ const scanned = (command, labels) => async (database, key, cursor, count) => {
  */
 const offset = (end, length) => (end < (integerOf(length) ?? 0) ? String(end) : null);
 
-/** @type {(size: string, range: string, labels: string[], ...options: string[]) => Loader} */
-const indexed = (size, range, labels, ...options) => async (database, key, cursor, count) => {
+/** @type {(size: string, range: string, labels: string[], set: Setter, ...options: string[]) => Loader} */
+const indexed = (size, range, labels, set, ...options) => async (database, key, cursor, count, edit) => {
   const start = Number(cursor);
   const items = await read(database, range, key, start, start + count - 1, ...options);
   const rows = chunks(items, labels.length - 1).map((row, index) => [String(start + index), ...row]);
-  return { content: elements(labels, rows), next: offset(start + count, await read(database, size, key)) };
+  return { content: elements(labels, rows, editLast(edit, key, set)), next: offset(start + count, await read(database, size, key)) };
 };
 
 /** @type {Loader} */
-async function string(database, key, cursor) {
+async function string(database, key, cursor, _count, edit) {
   const end = Number(cursor) + PAGE_BYTES;
   const text = await read(database, 'GETRANGE', key, Number(cursor), end - 1);
-  return { content: code(text, Infinity), next: offset(end, await read(database, 'STRLEN', key)) };
+  const next = offset(end, await read(database, 'STRLEN', key));
+  if (cursor || next) return { content: code(text, Infinity), next };
+  const asJson = formatted(text);
+  const tools = h('div.buttons', {}, asJson && copyButton(async () => unescaped(asJson)), edit(text, (value) => ['SET', key, value, 'KEEPTTL']));
+  return { content: [asJson ? h('pre', {}, code(asJson, Infinity)) : code(text, Infinity), tools], next };
 }
 
 /** @type {Loader} */
@@ -73,7 +98,7 @@ async function vectorset(database, key, cursor, count) {
  * A document is paged by its top-level members.
  * @type {Loader}
  */
-async function json(database, key, cursor, count) {
+async function json(database, key, cursor, count, edit) {
   const [type, start] = [await read(database, 'JSON.TYPE', key), Number(cursor)];
   let [paths, length] = [['$'], 1];
   if (type === 'object') {
@@ -85,8 +110,10 @@ async function json(database, key, cursor, count) {
     paths = Array.from({ length: Math.min(count, length - start) }, (_, index) => `$[${start + index}]`);
   }
   const matches = await readAll(database, paths.map((path) => ['JSON.GET', key, path]));
-  const rows = matches.map((match, index) => [paths[index], typeof match === 'string' ? match.slice(1, -1) : match]);
-  return { content: elements(['Path', 'Value'], rows), next: start + count < length ? String(start + count) : null };
+  const rows = matches.map((match, index) => [paths[index], typeof match === 'string' ? formatted(match.slice(1, -1)) ?? match.slice(1, -1) : match]);
+  const copy = copyButton(async () => unescaped(await read(database, 'JSON.GET', key, 'INDENT', '  ', 'NEWLINE', '\\n', 'SPACE', ' ')));
+  const tools = editLast(edit, key, (key, [path], value) => ['JSON.SET', key, path, value]);
+  return { content: [h('div.buttons', {}, copy), elements(['Path', 'Value'], rows, tools)], next: start + count < length ? String(start + count) : null };
 }
 
 /** @type {Loader} */
@@ -100,10 +127,10 @@ async function bloom(database, key) {
  */
 const LOADERS = {
   string,
-  list: indexed('LLEN', 'LRANGE', ['Index', 'Element']),
-  hash: scanned('HSCAN', ['Field', 'Value']),
+  list: indexed('LLEN', 'LRANGE', ['Index', 'Element'], (key, [index], value) => ['LSET', key, index, value]),
+  hash: scanned('HSCAN', ['Field', 'Value'], (key, [field], value) => ['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, field, value]),
   set: scanned('SSCAN', ['Member']),
-  zset: indexed('ZCARD', 'ZRANGE', ['Rank', 'Member', 'Score'], 'WITHSCORES'),
+  zset: indexed('ZCARD', 'ZRANGE', ['Rank', 'Member', 'Score'], (key, [, member], score) => ['ZADD', key, score, member], 'WITHSCORES'),
   stream,
   vectorset,
   'ReJSON-RL': json,
@@ -117,13 +144,14 @@ const LOADERS = {
  * @param {number} database
  * @param {string} key
  * @param {string} cursor
+ * @param {Editor} edit
  * @returns {Promise<Page>}
  */
-export async function loadValue(database, key, cursor) {
+export async function loadValue(database, key, cursor, edit) {
   const load = LOADERS[await read(database, 'TYPE', key)];
   for (let count = PAGE_ELEMENTS; ; count /= 10) {
     try {
-      return await load(database, key, cursor, count);
+      return await load(database, key, cursor, count, edit);
     } catch (error) {
       if (count === 1 || !(error instanceof RequestError && error.status === 422)) throw error;
     }

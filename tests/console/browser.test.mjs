@@ -227,10 +227,6 @@ describe('the console', () => {
 
     await enter(page, 'Pattern', name);
     const found = card(page, 'Browse').getByRole('button', { name });
-    while (await found.count() === 0) {
-      await button(page, 'Next').click();
-      await page.locator('[aria-busy]').waitFor({ state: 'detached' });
-    }
     await shows(card(page, 'Browse'), /string.*1 h 5\d min/);
     await found.click();
     await shows(card(page, 'Value'), 'largelarge');
@@ -239,6 +235,57 @@ describe('the console', () => {
     await confirm(page, 'Delete key');
     await shows(card(page, 'Value'), 'No key selected');
     assert.equal(await demo.redis(1, ...db, 'EXISTS', quoted), '0');
+  });
+
+  it('opens a key by its name, formats and copies JSON, and edits values and expiry times', async () => {
+    /** @param {string[]} command */
+    const redis = (...command) => demo.redis(1, '-n', '5', ...command);
+    const page = await open(1, { permissions: ['clipboard-read', 'clipboard-write'] });
+    await go(page, 'Keys');
+    await enter(page, 'Database', '5');
+    page.on('request', (request) => request.postData()?.includes('"SCAN') && faults.push('a scan'));
+    /** @type {(opener: string, label: string, text: string) => Promise<void>} */
+    const save = async (opener, label, text) => {
+      await button(page, opener).click();
+      await page.getByRole('dialog').getByLabel(label).fill(text);
+      await confirm(page, 'Save');
+    };
+    const [document, closed] = ['{"a":[9007199254740993]}', () => page.getByRole('dialog').waitFor({ state: 'hidden' })];
+    for (const [create, get] of [
+      ['HSET h f 1', 'HGET h f'], ['RPUSH l 1', 'LINDEX l 0'], ['ZADD z 1 m', 'ZSCORE z m'],
+      [`JSON.SET j $ ${document}`, 'JSON.GET j .a'], [`SET s ${document} EX 900`, 'GET s'],
+    ]) {
+      await redis(...create.split(' '));
+      await enter(page, 'Pattern', create.split(' ')[1]);
+      if (create.includes(document)) {
+        assert.match(await card(page, 'Value').innerText(), /\[\n +9007199254740993\n/);
+        await page.evaluate(() => navigator.clipboard.writeText(''));
+        await button(page, 'Copy JSON').click();
+        await waitFor('the copy', async () => await page.evaluate(() => navigator.clipboard.readText()) === '{\n  "a": [\n    9007199254740993\n  ]\n}');
+        await shoot(page, `json-${create[0]}`);
+      }
+      await save('Edit', 'New value', '2');
+      await closed();
+      assert.equal(await redis(...get.split(' ')), '2');
+    }
+    assert.notEqual(await redis('TTL', 's'), '-1');
+    await button(page, 'Edit').waitFor();
+    await redis('SET', 's', 'newer');
+    await save('Edit', 'New value', '3');
+    await shows(page.getByRole('dialog').getByRole('alert'), 'has changed');
+    await shoot(page, 'edit');
+    await confirm(page, 'Close');
+    assert.equal(await redis('GET', 's'), 'newer');
+    for (const seconds of ['5000', '']) {
+      await save('Expiry', 'Seconds', seconds);
+      await closed();
+      assert.ok(Math.abs(Number(await redis('TTL', 's')) - Number(seconds)) < 100);
+    }
+    await demo.redis(1, 'CONFIG', 'SET', 'raft.compare_interval', '1s');
+    await go(page, 'Overview');
+    await shows(card(page, 'Summary'), /Compared equal\d+ s ago/);
+    await shows(row(page, 2), /\d keys/);
+    await demo.redis(1, 'CONFIG', 'SET', 'raft.compare_interval', '24h');
   });
 
   it('runs commands, and writes only after confirmation', async () => {

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use crate::LiveSource;
 use crate::error::StorageError;
 
 /// Existing data in a storage that a new cluster can adopt.
@@ -28,6 +29,11 @@ pub trait ImportSource: Send + Sync {
     /// Takes ownership of the storage, so that this node may write to it. Call it only after all imported data is
     /// applied; that data is made durable first. Idempotent.
     async fn hand_over(&self) -> Result<(), ImportError>;
+
+    /// The means to adopt the data while clients use it, in place of [`Self::prepare`] and [`Self::read`].
+    fn live(&self) -> Option<&dyn LiveSource> {
+        None
+    }
 }
 
 /// The result of a dry run.
@@ -47,7 +53,7 @@ pub enum ImportError {
     /// Kiwi is unreachable.
     #[error("the storage does not answer: {0}")]
     Unreachable(String),
-    /// There is nothing that could be adopted.
+    /// There is nothing that could be adopted, or not in its present state.
     #[error("{0}")]
     NothingToImport(String),
     /// Another client is writing to the storage.

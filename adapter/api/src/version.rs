@@ -128,3 +128,7 @@ pub const WITH_RETRYABLE_REJECTIONS: u16 = 6;
 pub const WITH_METER: u16 = 7;
 /// The index beside a Kiwi may archive the values that it evicts, and its snapshots are then checkpoints.
 pub const WITH_VALUE_ARCHIVE: u16 = 7;
+/// Clients are served during an adoption, which leaves users and settings usable.
+pub const WITH_LIVE_ADOPTION: u16 = 7;
+/// `RAFT.CLUSTER READONLY`.
+pub const WITH_READ_ONLY: u16 = 7;

@@ -22,6 +22,11 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
     loop {
         scheduler.until_leader().await;
         if scheduler.handle.cluster_version() < WITH_SHARED_STATE {
+            scheduler.handle.finalize_new().await;
+        }
+        if crate::cluster::adoption::local_state(&scheduler.handle).await.is_ok_and(|state| state.is_some()) {
+            scheduler.status.lock().backup_error = "they begin when the data is adopted".to_owned();
+        } else if scheduler.handle.cluster_version() < WITH_SHARED_STATE {
             scheduler.status.lock().backup_error =
                 format!("scheduled backups need cluster version {WITH_SHARED_STATE}: finalize the upgrade");
         } else {

@@ -9,12 +9,15 @@ use super::settings;
 /// Prints the verdict and the warnings.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let loaded = settings::load(args)?;
-    let Preflight { is_new, mut dangers, warnings, certificates, .. } = Preflight::run(&loaded)?;
+    let Preflight { is_new, mut dangers, mut warnings, certificates, .. } = Preflight::run(&loaded)?;
     // A supervisor may run this before every start, so it must not fail a node that has data.
     if let Some(defect) = certificates.first().filter(|_| is_new) {
         return Err(defect.clone().into());
     }
     dangers.extend(certificates.iter().map(ToString::to_string));
+    if settings::is_missing(args, &loaded) {
+        warnings.push("there is no configuration file and no node.data_dir, so `serve` would not start; give --config FILE".to_owned());
+    }
     let config = loaded.config;
     let mode = match config.cluster.members.len() {
         0 if config.cluster.size > 0 => format!("a cluster of {}", config.cluster.size),
@@ -34,6 +37,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         _ => format!("a node of {mode}"),
     };
     println!("The configuration {verdict}: {node}, clients on {}.", config.listen.resp);
+    println!(
+        "This is raft-proxy {}; the storage is {}.",
+        env!("CARGO_PKG_VERSION"),
+        settings::storage(&config)
+    );
     for warning in dangers.iter().chain(&warnings) {
         println!("Warning: {warning}.");
     }

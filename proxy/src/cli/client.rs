@@ -10,6 +10,7 @@ use clap::parser::ValueSource;
 use redis_protocol::resp2::decode::decode_bytes_mut;
 use redis_protocol::resp2::types::BytesFrame;
 
+use super::address::UrlLogin;
 use super::exposed;
 use super::failure::Failure;
 pub(super) use crate::resp::client::Login;
@@ -25,10 +26,11 @@ impl Login {
     /// Reads the [`login`](super::flags::login) flags.
     pub(super) fn of(args: &ArgMatches) -> Result<Self, Failure> {
         let file = |name: &str| args.get_one::<PathBuf>(name).map(PathBuf::as_path);
+        let url = UrlLogin::of(args);
         let own = file("cert").zip(file("key"));
         let tls = match file("cacert") {
             Some(ca) => Some(tls::client::Client::new(ca, own)),
-            None => (args.get_flag("tls") || own.is_some())
+            None => (args.get_flag("tls") || own.is_some() || url.uses_tls)
                 .then(|| tls::client::Client::with_system_authorities(own)),
         };
         let tls = tls.transpose().map_err(|error| Failure::Usage(error.to_string()))?;
@@ -46,7 +48,7 @@ impl Login {
             }
             _ => text("password"),
         };
-        Ok(Self { user: text("user"), password, tls })
+        Ok(Self { user: url.user.or(text("user")), password: url.password.or(password), tls })
     }
 }
 

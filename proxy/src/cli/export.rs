@@ -46,15 +46,7 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(PathBuf))
                 .help("The file to write; - for standard output"),
         )
-        .arg(
-            Arg::new("from")
-                .long("from")
-                .visible_alias("addr")
-                .env(super::flags::ADDRESS)
-                .value_name("HOST:PORT")
-                .default_value("127.0.0.1:6400")
-                .help("Any node's client port"),
-        )
+        .arg(super::address::arg("from").default_value("127.0.0.1:6400"))
         .args(login())
         .arg(
             Arg::new("backup")

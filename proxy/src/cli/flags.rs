@@ -8,9 +8,6 @@ use super::exposed;
 use super::failure::Failure;
 use crate::backup::encryption::Passphrase;
 
-/// The variable of `--addr` and its aliases.
-pub(super) const ADDRESS: &str = "RAFT_PROXY_ADDR";
-
 /// `--json`
 pub(super) fn json() -> Arg {
     Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print JSON")

@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the CLI prints to the terminal")]
 
+mod address;
 mod archive;
 mod backup;
 mod cert;
@@ -35,6 +36,7 @@ mod status;
 mod stop;
 mod stream;
 mod supervisor;
+mod terminal;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -153,7 +155,8 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
 fn command() -> Command {
     Command::new("raft-proxy")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Strong consistency and automatic failover for Redis-protocol storage")
+        .about("Strong consistency and automatic failover for Redis-protocol storage: Kiwi, or an embedded RocksDB")
+        .after_help("To replicate a running Kiwi, start a node beside it and two more, then run `raft-proxy ctl adopt`.")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(settings::add(
@@ -176,12 +179,8 @@ fn command() -> Command {
             Command::new("status")
                 .about("Show the nodes of a cluster; exits with 2 without a leader or a majority")
                 .arg(
-                    Arg::new("addr")
-                        .long("addr")
-                        .env(flags::ADDRESS)
-                        .value_name("HOST:PORT")
-                        .default_value("127.0.0.1:6400")
-                        .help("Any node's client port"),
+                    address::arg("addr")
+                        .default_value("127.0.0.1:6400"),
                 )
                 .args(login())
                 .arg(json()),
@@ -194,13 +193,8 @@ fn command() -> Command {
             Command::new("backup")
                 .about("Write a snapshot of a running cluster to a file")
                 .arg(
-                    Arg::new("from")
-                        .long("from")
-                        .visible_alias("addr")
-                        .env(flags::ADDRESS)
-                        .value_name("HOST:PORT")
-                        .default_value("127.0.0.1:6400")
-                        .help("Any node's client port"),
+                    address::arg("from")
+                        .default_value("127.0.0.1:6400"),
                 )
                 .args(login())
                 .arg(

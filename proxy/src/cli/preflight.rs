@@ -55,6 +55,7 @@ impl Preflight {
         }
         found.read_acl_file(loaded)?;
         crate::backup::archive::Archive::check(loaded)?;
+        found.warnings.extend(ineffective(loaded).into_iter().flatten().map(|warning| warning.to_string()));
         let is_closed = found.users.iter().any(|user| user.name == DEFAULT && !is_open(user));
         found.dangers.extend(conf::check::dangers_given(config, is_closed));
         Ok(found)
@@ -97,6 +98,26 @@ impl Preflight {
         self.users = users.into_values().collect();
         Ok(())
     }
+}
+
+/// Options that are set, but will not have their effect.
+fn ineffective(loaded: &Loaded) -> [Option<ConfigError>; 2] {
+    let is_set = |name| *loaded.origin(name) != conf::origin::Origin::Default;
+    let unused = "is not used, because storage.kind is not set; add kind = \"kiwi\" to use that Kiwi";
+    let missing = match loaded.config.backup.destination() {
+        Some(conf::backup::Destination::Directory(path)) if !path.is_dir() => Some(path.display()),
+        _ => None,
+    };
+    [
+        (is_set("storage.address") && !is_set("storage.kind"))
+            .then(|| loaded.error("storage.address", unused)),
+        missing.map(|path| {
+            loaded.error(
+                "backup.destination",
+                format!("{path} is not a directory, so backups will fail; create it"),
+            )
+        }),
+    ]
 }
 
 /// Whether the cluster of this configuration is running already.

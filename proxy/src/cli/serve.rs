@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use conf::origin::Origin;
 use conf::{ClusterConfig, ConfigError, Loaded, Tls};
 use raft::Handle;
 use raft::health::Alarm;
@@ -87,11 +86,16 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let sources = settings::sources(args);
     let loaded = sources.load()?;
     // Do not create a data directory in an arbitrary working directory.
-    if sources.file.is_none() && *loaded.origin("node.data_dir") == Origin::Default {
+    if settings::is_missing(args, &loaded) {
         return Err(Failure::Usage(NO_FILE.to_owned()));
     }
     let preflight = Preflight::run(&loaded)?;
     telemetry::start(&loaded)?;
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        storage = settings::storage(&loaded.config),
+        "raft-proxy starts"
+    );
     caches::limit_huge_pages(&loaded.config, available());
     let audit = Audit::open(&loaded)?;
     let certificates = preflight.certificates.iter().map(ToString::to_string);

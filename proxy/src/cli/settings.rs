@@ -3,22 +3,26 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Command};
-use conf::Loaded;
 use conf::options::{ConfigOption, OPTIONS};
+use conf::origin::Origin;
+use conf::{ClusterConfig, Loaded, StorageKind};
 
 use super::failure::Failure;
 use crate::config::sources::Sources;
 
 /// Adds `--config` and one flag for each option.
 pub(super) fn add(command: Command) -> Command {
-    let command = command.arg(
-        Arg::new("config")
-            .long("config")
-            .short('c')
-            .env("RAFT_PROXY_CONFIG")
-            .value_name("FILE")
-            .help("The cluster.conf to read"),
-    );
+    let command = command
+        .after_help("Every option of the configuration is also a flag; --help lists them.")
+        .after_long_help("")
+        .arg(
+            Arg::new("config")
+                .long("config")
+                .short('c')
+                .env("RAFT_PROXY_CONFIG")
+                .value_name("FILE")
+                .help("The cluster.conf to read"),
+        );
     OPTIONS.iter().fold(command, |command, option| {
         let default = option.default();
         let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
@@ -27,6 +31,7 @@ pub(super) fn add(command: Command) -> Command {
                 .long(option.flag())
                 .value_name(option.unit)
                 .help(format!("{}{default}", option.summary))
+                .hide_short_help(true)
                 .help_heading(format!("[{}]", option.section)),
         )
     })
@@ -42,4 +47,17 @@ pub(super) fn sources(args: &ArgMatches) -> Sources {
 /// Loads and validates the configuration from flags, environment and file.
 pub(super) fn load(args: &ArgMatches) -> Result<Loaded, Failure> {
     Ok(sources(args).load()?)
+}
+
+/// Whether neither a file nor a data directory is given.
+pub(super) fn is_missing(args: &ArgMatches, loaded: &Loaded) -> bool {
+    sources(args).file.is_none() && *loaded.origin("node.data_dir") == Origin::Default
+}
+
+/// The storage, for operators.
+pub(super) fn storage(config: &ClusterConfig) -> String {
+    match config.storage.kind {
+        StorageKind::Kiwi => format!("kiwi at {}", config.storage.address),
+        other => other.name().to_owned(),
+    }
 }

@@ -5,11 +5,13 @@ use std::time::Duration;
 use clap::ArgMatches;
 use raft::status::{MemberStatus, NodeStatus};
 use tabled::Tabled;
-use tabled::settings::Style;
 
 use super::client::{Client, Login};
 use super::failure::Failure;
+use super::terminal;
+use crate::cluster::content::Content;
 use crate::conditions::{Verdict, unavailability};
+use crate::telemetry::utc::rfc3339;
 
 #[derive(Tabled)]
 struct Row {
@@ -31,15 +33,22 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prints the status of all members.
 pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> {
     let address = args.get_one::<String>("addr").map_or("127.0.0.1:6400", String::as_str);
-    let Verdict { members, conditions } = ask_verdict(address, &Login::of(args)?, patience)?;
+    let Verdict { members, conditions, contents } = ask_verdict(address, &Login::of(args)?, patience)?;
     if args.get_flag("json") {
         let text = serde_json::to_string_pretty(&members).map_err(Failure::because("cannot write JSON"))?;
         println!("{text}");
     } else {
         let last = members.iter().filter_map(|member| member.node.as_ref()).map(|node| node.last_log).max();
-        let rows = members.iter().map(|member| row(member, last.unwrap_or(0)));
-        println!("{}", tabled::Table::new(rows).with(Style::sharp()));
-        conditions.iter().for_each(|condition| println!("{condition}"));
+        let rows = members.iter().map(|member| row(member, last.unwrap_or(0), contents.get(&member.id)));
+        terminal::print_table(rows);
+        match contents.values().filter_map(|content| content.equal_ms).max() {
+            Some(ms) => println!("The replicas last compared equal at {}.", rfc3339(ms)),
+            None if contents.len() > 1 => {
+                println!("No comparison of the replicas has passed since they started.")
+            }
+            None => {}
+        }
+        conditions.iter().for_each(terminal::print_wrapped);
     }
     unavailability(&members).map_or(Ok(()), |condition| Err(Failure::Unhealthy(condition.message)))
 }
@@ -64,7 +73,7 @@ pub(super) fn ask_verdict(address: &str, login: &Login, patience: Duration) -> R
     }
 }
 
-fn row(member: &MemberStatus, last: u64) -> Row {
+fn row(member: &MemberStatus, last: u64, content: Option<&Content>) -> Row {
     let Some(node) = &member.node else {
         return Row {
             id: member.id,
@@ -86,13 +95,18 @@ fn row(member: &MemberStatus, last: u64) -> Row {
         last_log: node.last_log.to_string(),
         applied: node.applied.to_string(),
         lag: last.saturating_sub(node.applied).to_string(),
-        storage: storage(node),
+        storage: storage(node, content),
         uptime: conf::value::write_duration(Duration::from_secs(node.uptime_seconds)),
     }
 }
 
-fn storage(node: &NodeStatus) -> String {
-    let size = format!("{:.1} MiB", node.storage.bytes as f64 / f64::from(1 << 20));
+fn storage(node: &NodeStatus, content: Option<&Content>) -> String {
+    let mebibytes = |bytes| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
+    let size = match content {
+        Some(Content { keys, bytes: Some(bytes), .. }) => format!("{keys} keys, {}", mebibytes(*bytes)),
+        Some(Content { keys, .. }) => format!("{keys} keys"),
+        None => format!("{} on disk", mebibytes(node.storage.bytes)),
+    };
     let health = match node.busy.duration() {
         Some(_) => &node.busy.to_string(),
         None if node.storage.ok => "ok",

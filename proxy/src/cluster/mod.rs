@@ -6,9 +6,11 @@
 //! | [`view`] | caches the cluster version and the state of the members |
 //! | [`shared_state`] | reads the proxies' own replicated state |
 //! | [`adoption`] | turns the existing data of a storage into the cluster's |
+//! | [`content`] | summarizes each member's data |
 //! | [`shedding`] | disconnects waiting clients when the node has no majority |
 
 pub mod adoption;
+pub(crate) mod content;
 pub(crate) mod respondent;
 pub(crate) mod shared_state;
 pub(crate) mod shedding;

@@ -9,16 +9,26 @@
 //! | 5 | the address of the Sentinel listener |
 //! | 6 | the status of scheduled backups |
 //! | 7 | the keys in use, and whether there is room for writes |
+//! | 8 | what the member knows about data to adopt |
+//! | 9 | a client's command for a storage whose data is not adopted yet |
+//! | 10 | a summary of the member's data |
 //!
 //! An unknown topic or a malformed request gets an empty response.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use futures_util::future::join_all;
+use raft::Handle;
 use raft::boxed::Boxed;
 use raft::proxies::ProxyHandler;
 use raft::types::NodeId;
+use serde::de::DeserializeOwned;
 
+use super::adoption::{Adoption, relay};
+use super::content;
 use crate::blocked::Blocked;
 use crate::config::cluster_settings::ClusterSettings;
 use crate::eviction::Eviction;
@@ -42,6 +52,28 @@ pub(crate) enum Topic {
     Backup = 6,
     /// [`crate::eviction`]
     Eviction = 7,
+    /// [`super::adoption::report`]
+    Adoption = 8,
+    /// [`super::adoption::relay`]
+    Relay = 9,
+    /// [`super::content`]
+    Content = 10,
+}
+
+/// The JSON answers of those members that give one within a second.
+pub(crate) async fn ask_each<T: DeserializeOwned>(
+    handle: &Handle,
+    members: Vec<NodeId>,
+    topic: Topic,
+) -> BTreeMap<NodeId, T> {
+    let answers =
+        join_all(members.iter().map(|id| handle.ask(*id, question(topic, &[]), Duration::from_secs(1))))
+            .await;
+    members
+        .into_iter()
+        .zip(answers)
+        .filter_map(|(id, answer)| Some((id, serde_json::from_slice(&answer.ok()?).ok()?)))
+        .collect()
 }
 
 /// Encodes a request.
@@ -63,18 +95,33 @@ pub(crate) struct Responder {
     pub(crate) in_log: Weak<LogLink>,
     pub(crate) settings: Weak<ClusterSettings>,
     pub(crate) eviction: Weak<Eviction>,
+    pub(crate) handle: Weak<Handle>,
+    pub(crate) adoption: Arc<Adoption>,
     pub(crate) sentinel_address: Bytes,
     pub(crate) backups: Arc<crate::backup::status::Status>,
 }
 
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
-        use Topic::{Backup, Blocked, Eviction, PubSub, PubSubAfter, Sentinel, Settings};
+        use Topic::{
+            Adoption, Backup, Blocked, Content, Eviction, PubSub, PubSubAfter, Relay, Sentinel, Settings,
+        };
         let code = question.try_get_u8().ok()?;
         Some(
-            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel, Backup, Eviction]
-                .into_iter()
-                .find(|topic| *topic as u8 == code)?
+            match [
+                PubSub,
+                Blocked,
+                PubSubAfter,
+                Settings,
+                Sentinel,
+                Backup,
+                Eviction,
+                Adoption,
+                Relay,
+                Content,
+            ]
+            .into_iter()
+            .find(|topic| *topic as u8 == code)?
             {
                 PubSub => self.heard.answer(&self.subscriptions, from, &question),
                 Blocked => self.blocked.upgrade()?.respond(from, &question).await,
@@ -89,6 +136,15 @@ impl Responder {
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
                 Eviction => self.eviction.upgrade()?.respond(&question),
+                Adoption => {
+                    serde_json::to_vec(&self.adoption.report(&*self.handle.upgrade()?).await).ok()?.into()
+                }
+                Relay => postcard::to_allocvec(&relay::run_here(&*self.handle.upgrade()?, &question).await)
+                    .ok()?
+                    .into(),
+                Content => {
+                    serde_json::to_vec(&content::Content::of(&*self.handle.upgrade()?).await).ok()?.into()
+                }
             },
         )
     }

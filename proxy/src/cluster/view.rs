@@ -1,5 +1,6 @@
 //! Cached facts about the cluster that are too costly to look up for each command.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ const MEMBERS_AGE: Duration = Duration::from_millis(500);
 
 /// A cache of the cluster version and the status of the members.
 pub(crate) struct ClusterView {
-    handle: Handle,
+    pub(crate) handle: Arc<Handle>,
     /// The highest cluster version seen so far. It never decreases.
     version: AtomicU16,
     members: Mutex<Option<(Instant, Vec<MemberStatus>)>>,
@@ -21,7 +22,7 @@ pub(crate) struct ClusterView {
 
 impl ClusterView {
     pub(crate) fn new(handle: Handle) -> Self {
-        Self { handle, version: AtomicU16::new(0), members: Mutex::new(None) }
+        Self { handle: Arc::new(handle), version: AtomicU16::new(0), members: Mutex::new(None) }
     }
 
     /// Whether the cluster has reached a version, as far as this node has applied the log.

@@ -3,7 +3,7 @@
 use super::Condition;
 
 /// The cluster does not accept ordinary writes, and nobody has asked for that.
-const CRITICAL: &str = "critical";
+pub(crate) const CRITICAL: &str = "critical";
 const WARNING: &str = "warning";
 
 /// A name, a severity, and the page of the manual with the remedy.
@@ -19,6 +19,9 @@ pub(super) const OUT_OF_MEMORY: Kind = Kind("out-of-memory", CRITICAL, "docs/evi
 pub(super) const DISKS_FULL: Kind = Kind("disks-full", CRITICAL, "docs/full-disk.md#free-space");
 pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/replicaof.md");
 pub(super) const LOADING: Kind = Kind("loading", WARNING, "docs/kiwi-migration.md");
+pub(super) const NOT_REPLICATED: Kind = Kind("not-replicated", WARNING, "docs/kiwi-migration.md");
+pub(super) const DETACHED: Kind =
+    Kind("detached", WARNING, "docs/kiwi-migration.md#go-back-to-a-single-kiwi");
 pub(super) const MEMBER_DOWN: Kind = Kind("member-down", WARNING, "docs/monitoring.md#health");
 pub(super) const STORAGE_DOWN: Kind = Kind("storage-down", WARNING, "docs/monitoring.md#alarms");
 pub(super) const ALARM: Kind = Kind("alarm", WARNING, "docs/monitoring.md#alarms");
@@ -29,7 +32,7 @@ pub(super) const RESTORE_CHECK_FAILED: Kind =
     Kind("restore-check-failed", WARNING, "docs/backup-schedule.md#test-restores");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 15] = [
+pub(super) const ALL: [Kind; 17] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -39,6 +42,8 @@ pub(super) const ALL: [Kind; 15] = [
     DISKS_FULL,
     READ_ONLY,
     LOADING,
+    NOT_REPLICATED,
+    DETACHED,
     MEMBER_DOWN,
     STORAGE_DOWN,
     ALARM,

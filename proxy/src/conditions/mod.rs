@@ -3,6 +3,7 @@
 mod kind;
 mod members;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +14,10 @@ use raft::health::MemberState;
 use raft::status::{MemberStatus, Role};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::kind::CRITICAL;
 pub(crate) use self::members::unavailability;
-use crate::local_commands::info::is_loading;
+use crate::cluster::adoption::gate::Route;
+use crate::cluster::content::Content;
 use crate::shared::Shared;
 
 const SCRAPE_WAIT: Duration = Duration::from_millis(50);
@@ -43,17 +46,19 @@ impl fmt::Display for Condition {
 pub(crate) struct Verdict {
     pub(crate) members: Vec<MemberStatus>,
     pub(crate) conditions: Vec<Condition>,
+    #[serde(default)]
+    pub(crate) contents: BTreeMap<u64, Content>,
 }
 
 impl Verdict {
     /// All that is known of a server that reports no conditions.
     pub(crate) fn of_members(members: Vec<MemberStatus>) -> Self {
-        Self { conditions: members::conditions(&members), members }
+        Self { conditions: members::conditions(&members), members, contents: BTreeMap::new() }
     }
 
     /// The most severe conditions come first.
     pub(crate) async fn new(shared: &Shared, members: Vec<MemberStatus>) -> Self {
-        let Self { members, mut conditions } = Self::of_members(members);
+        let Self { members, mut conditions, contents } = Self::of_members(members);
         let answers = |id| members.iter().any(|member| member.id == id && member.node.is_some());
         for member in shared.handle.health_view().members {
             if !answers(member.id) {
@@ -64,8 +69,16 @@ impl Verdict {
             }
         }
         conditions.extend(of_service(shared).await.into_iter().flatten());
+        conditions.extend(of_detaching(shared, &members).await);
         conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));
-        Self { members, conditions }
+        Self { members, conditions, contents }
+    }
+
+    pub(crate) async fn with_contents(shared: &Shared, members: Vec<MemberStatus>) -> Self {
+        Self {
+            contents: Content::of_members(&shared.handle, &members).await,
+            ..Self::new(shared, members).await
+        }
     }
 }
 
@@ -104,10 +117,33 @@ async fn of_service(shared: &Shared) -> [Option<Condition>; 7] {
         source.map(|source| {
             kind::READ_ONLY.with(format!("the cluster follows {}, so writes are refused", source.address()))
         }),
-        is_loading(shared)
-            .await
-            .then(|| kind::LOADING.with("data is being adopted, so commands are refused")),
+        of_adoption(shared).await,
         failure(kind::BACKUP_FAILING, "scheduled backups are failing", &backups.error()),
         failure(kind::RESTORE_CHECK_FAILED, "the newest backup was not restored", &backups.verify_error),
     ]
+}
+
+async fn of_adoption(shared: &Shared) -> Option<Condition> {
+    match shared.adoption.gate.route(&shared.handle).await? {
+        Route::Source(node) if shared.has_version(adapter::version::WITH_LIVE_ADOPTION) => Some(kind::NOT_REPLICATED.with(format!(
+            "the data is not replicated yet: only the storage of node {node} has it, until `raft-proxy ctl adopt` completes"
+        ))),
+        Route::Source(_) => Some(kind::LOADING.with("data is being adopted, so commands are refused")),
+        Route::Blocked(reason) => Some(kind::LOADING.with(format!("commands are refused: {reason}"))),
+        Route::Cluster | Route::Unknown => None,
+    }
+}
+
+/// The cluster has been closed to writes, or should have been.
+async fn of_detaching(shared: &Shared, members: &[MemberStatus]) -> Option<Condition> {
+    let storage = shared.handle.adapter();
+    if follow::is_read_only(storage).await {
+        let closed = "the cluster is closed to writes; `raft-proxy ctl read-only off` opens it";
+        return follow::read(storage).await.ok()?.is_none().then(|| kind::READ_ONLY.with(closed));
+    }
+    let mut nodes = members.iter().flat_map(|member| &member.node);
+    let id = nodes.find(|node| node.storage.detail.contains(adapter::kiwi::DETACHED))?.id;
+    Some(kind::DETACHED.with(format!(
+        "the cluster accepts writes, which the detached Kiwi of node {id} lacks; `raft-proxy ctl read-only on` stops them"
+    )))
 }

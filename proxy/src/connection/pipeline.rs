@@ -54,7 +54,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.run_group(&mut group).await
     }
 
-    /// Checks a command, and waits until it may run. Returns none if it was answered with a redirect.
+    /// Checks a command, and waits until it may run. Returns none if it was redirected or relayed.
     async fn admit(
         &mut self,
         group: &mut Group<'_>,
@@ -88,6 +88,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         if let Err(stop) = admission::check_version(&self.caller, found.spec, args).await {
             return Ok(Some(Err(stop)));
+        }
+        if !self.caller.shared.adoption.gate.is_open() && Box::pin(self.relay(group, found, args)).await? {
+            return Ok(None);
         }
         self.caller.shared.eviction.note_use(self.caller.session.database, found.spec, args);
         self.publisher.note_command(&self.caller.session, found.spec);

@@ -28,6 +28,7 @@ pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<R
     }
     let Lead::At(leader) = caller.shared.handle.lead() else { return None };
     let key = args[*spec.key_indices(args).first()?];
+    tracing::debug!(client = caller.client.id, command = spec.name, leader, "a client is redirected");
     Some(moved(slot::of(key), &leader))
 }
 

@@ -71,7 +71,7 @@ impl Evictor {
         // A new leader may not have applied the evictions of the last one.
         handle.read_barrier(Consistency::Linearizable, 0).await.ok()?;
         // While the cluster replicates an external source, that source decides evictions.
-        if follow::read(adapter).await.ok()?.is_some() {
+        if follow::is_read_only(adapter).await {
             return None;
         }
         let pool = match settings.policy {

@@ -8,7 +8,7 @@
 //! | `linearizable_read` | a quorum confirms the leader, and this node has applied up to the read index |
 //! | `storage` | the storage can read and write |
 //! | `applied_lag` | at most 1000 log entries are unapplied |
-//! | `loading` | no data is being adopted |
+//! | `loading` | no adoption keeps clients from being served |
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -102,7 +102,10 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
         Check::new("linearizable_read", read),
         Check::new("storage", unless(health.ok, &|| health.detail.clone())),
         Check::new("applied_lag", excessive_lag(status.applied, status.last_log)),
-        Check::new("loading", unless(!is_loading(shared).await, &|| "data is being adopted".to_owned())),
+        Check::new(
+            "loading",
+            unless(!is_loading(shared).await, &|| "existing data is not adopted yet".to_owned()),
+        ),
     ]
 }
 

@@ -1,13 +1,17 @@
 //! Cluster administration commands on the Redis port.
 
-use adapter::command::{arg, text};
+use std::time::Duration;
+
+use adapter::command::{arg, follow, text};
 use adapter::error::Outcome;
+use adapter::version::WITH_LIVE_ADOPTION;
 use adapter::{FactValue, Reply, Stop};
-use raft::handle::{Change, ChangeError};
+use conf::Consistency;
+use raft::handle::Change;
 use raft::status::{NodeStatus, Role};
 
 use super::context::Context;
-use super::{help, nodes};
+use super::{databases, help, nodes};
 use crate::cluster::adoption;
 use crate::conditions::Verdict;
 use crate::resp::errors::RespError;
@@ -16,9 +20,6 @@ use crate::resp::errors::RespError;
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     match (name, &args[2..]) {
         ("help", _) => Ok(help::reply(help::RAFT_CLUSTER)),
-        ("init", [adopt, dry]) if arg::is(adopt, "adopt") && arg::is(dry, "dryrun") => {
-            adoption::dry_run(&context.shared.handle).await.map_err(|error| Stop::say(format!("ERR {error}")))
-        }
         ("init", [adopt, rest @ ..]) if arg::is(adopt, "adopt") => init_adopt(context, rest).await,
         ("init", []) => init(context, None).await,
         ("init", [id]) => init(context, Some(cluster_id(id)?)).await,
@@ -26,6 +27,9 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
             let seeds: Vec<String> = seeds.iter().map(|seed| nodes::seed(seed)).collect::<Outcome<_>>()?;
             context.shared.handle.join_cluster(seeds).await.map_err(nodes::failed)?;
             Ok(Reply::OK)
+        }
+        ("readonly", [mode]) if arg::is(mode, "on") || arg::is(mode, "off") => {
+            set_read_only(context, arg::is(mode, "on")).await
         }
         ("version", []) => Ok(version(context).await),
         ("version", [finalize]) if arg::is(finalize, "finalize") => {
@@ -110,36 +114,51 @@ fn cluster_id(given: &[u8]) -> Outcome<String> {
     }
 }
 
-/// `RAFT.CLUSTER INIT ADOPT [ABORT]`: imports the existing data of this node's storage into the cluster.
+/// `RAFT.CLUSTER INIT ADOPT [ABORT | DRYRUN | MAXPAUSE ms]`: imports the existing data of this node's storage.
 async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
-    let shared = context.shared;
-    let status = shared.handle.status();
-    if status.role == Role::Standalone {
-        return Err(nodes::failed(ChangeError::StandAlone));
+    let (shared, handle) = (context.shared, &context.shared.handle);
+    let (failed, mut limits) = (|error| Stop::say(format!("ERR {error}")), adoption::Limits::of(shared));
+    match rest {
+        [] => {}
+        [word] if arg::is(word, "abort") => {
+            return shared.adoption.abort(handle).await.map(|()| Reply::OK).map_err(failed);
+        }
+        [word] if arg::is(word, "dryrun") => {
+            shared.adoption.check_node(handle).await.map_err(failed)?;
+            return adoption::dry_run(handle).await.map_err(failed);
+        }
+        [word, ms] if arg::is(word, "maxpause") => limits.max_pause = Duration::from_millis(number(ms)?),
+        _ => return Err(text::SYNTAX),
     }
-    if rest.is_empty() && status.cluster_id.is_empty() {
+    if !adoption::PAUSES.contains(&limits.max_pause) {
+        return Err(Stop::text("ERR MAXPAUSE must be 100 to 3600000 milliseconds"));
+    }
+    let status = handle.status();
+    if status.role != Role::Standalone && status.cluster_id.is_empty() {
         init(context, None).await?;
     }
-    let status = shared.handle.status();
-    let ended = match rest {
-        [] => shared.adoption.run(&shared.handle).await,
-        [abort] if arg::is(abort, "abort") => shared.adoption.abort(&shared.handle).await,
-        _ => return Err(text::SYNTAX),
-    };
-    match ended {
-        Ok(()) if rest.is_empty() => Ok(Reply::Status(format!("OK {}", status.cluster_id).into())),
-        Ok(()) => Ok(Reply::OK),
-        Err(error) => Err(Stop::say(format!("ERR {error}"))),
-    }
+    databases::learn_version(shared, WITH_LIVE_ADOPTION).await.map_err(|error| error.stop())?;
+    shared.adoption.check_node(handle).await.map_err(failed)?;
+    shared.adoption.run_within(handle, limits).await.map_err(failed)?;
+    Ok(Reply::Status(format!("OK {}", handle.status().cluster_id).trim_end().to_owned().into()))
+}
+
+/// `RAFT.CLUSTER READONLY ON | OFF`
+async fn set_read_only(context: &Context<'_>, is_on: bool) -> Outcome<Reply> {
+    let handle = &context.shared.handle;
+    let mut committed = handle.propose(follow::set_read_only(is_on)).await.map_err(|error| error.stop())?;
+    handle.read_barrier(Consistency::Session, committed.index).await.map_err(|error| error.stop())?;
+    Ok(committed.replies.pop().unwrap_or(Reply::OK))
 }
 
 /// `RAFT.STATUS`: the status of all members, as JSON.
 pub(super) async fn status(context: &Context<'_>, options: &[&[u8]]) -> Outcome<Reply> {
-    let members = context.shared.handle.members().await;
+    let (shared, handle) = (context.shared, &context.shared.handle);
     let json = match options {
-        [] => serde_json::to_vec(&members),
+        [] => serde_json::to_vec(&handle.members().await),
+        [option] if arg::is(option, "adoption") => serde_json::to_vec(&shared.adoption.reports(handle).await),
         [option] if option.eq_ignore_ascii_case(b"conditions") => {
-            serde_json::to_vec(&Verdict::new(context.shared, members).await)
+            serde_json::to_vec(&Verdict::with_contents(shared, handle.members().await).await)
         }
         _ => return Err(adapter::command::text::wrong_arity("raft.status")),
     };

@@ -16,7 +16,7 @@
 
 use std::time::Duration;
 
-use adapter::command::{arg, text};
+use adapter::command::{arg, follow, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use conf::Consistency;
@@ -43,6 +43,7 @@ async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     // A lagging node would leave acknowledged writes out.
     let caught_up = handle.read_barrier(Consistency::Linearizable, 0).await;
     caught_up.map_err(|error| Stop::say(error.text()))?;
+    let is_read_only = follow::is_read_only(handle.adapter()).await;
     let detached = handle.adapter().detach(timeout).await;
     let detached = detached.map_err(|reason| Stop::say(format!("ERR cannot detach: {reason}")))?;
     let text = |text: &str| Reply::bulk(text.as_bytes());
@@ -52,6 +53,7 @@ async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
         (text("expiring_keys"), Reply::count(detached.expiring_keys)),
         (text("exported_keys"), Reply::count(detached.exported_keys)),
         (text("export_path"), detached.export_path.map_or(Reply::Null, |path| text(&path.to_string_lossy()))),
+        (text("read_only"), Reply::count(is_read_only.into())),
     ]))
 }
 

@@ -311,14 +311,8 @@ fn fsync(config: &ClusterConfig, yes: &'static str) -> &'static str {
 }
 
 /// Redis's log level names, and their `tracing` equivalents.
-const LEVELS: &[(&str, &str)] = &[
-    ("nothing", "off"),
-    ("warning", "error"),
-    ("warning", "warn"),
-    ("notice", "info"),
-    ("verbose", "debug"),
-    ("debug", "trace"),
-];
+const LEVELS: &[(&str, &str)] =
+    &[("nothing", "off"), ("warning", "error"), ("warning", "warn"), ("notice", "info"), ("debug", "debug")];
 
 /// Redis's name for the default log level, ignoring per-target levels.
 fn log_level(config: &ClusterConfig) -> String {
@@ -327,9 +321,10 @@ fn log_level(config: &ClusterConfig) -> String {
     word.map_or("nothing", |(redis, _)| redis).to_owned()
 }
 
-/// Converts a Redis log level. openraft keeps its default level. Release builds have no levels below `notice`.
+/// Converts a Redis log level. openraft keeps its default level.
 fn read_log_level(given: &str) -> Result<String, Reason> {
     let level = match one_of(given, &["debug", "verbose", "notice", "warning", "nothing"])? {
+        "debug" => "debug,openraft=warn",
         "warning" => "warn",
         "nothing" => "off",
         _ => "info,openraft=warn",

@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::audit::{Event, Kind, Outcome};
 use crate::clients::Directive;
-use crate::cluster::adoption::resume;
+use crate::cluster::adoption::{gate, resume};
 use crate::cluster::shedding;
 use crate::config::reload::Reloader;
 use crate::connection::{Connection, TOO_MANY};
@@ -115,7 +115,8 @@ impl Server {
     /// Starts the background tasks. They end when the set is dropped.
     fn spawn_tasks(&self) -> JoinSet<()> {
         let (shared, mut tasks) = (self.shared(), JoinSet::new());
-        tasks.spawn(resume(Arc::clone(&shared.adoption), shared.handle.clone()));
+        tasks.spawn(resume(self.shared()));
+        tasks.spawn(gate::run(Arc::clone(&shared.adoption), shared.handle.clone()));
         tasks.spawn(Arc::clone(&shared.pubsub.in_log).run());
         tasks.spawn(Arc::clone(&shared.settings).run());
         tasks.spawn(Arc::clone(&shared.eviction).run());

@@ -31,6 +31,8 @@ pub(super) fn listen_to_storage(
 /// Answers the requests of other members' proxies.
 pub(super) fn respond_to_proxies(shared: &Shared) {
     shared.handle.proxies().respond_with(Arc::new(Responder {
+        handle: Arc::downgrade(&shared.cluster.handle),
+        adoption: Arc::clone(&shared.adoption),
         eviction: Arc::downgrade(&shared.eviction),
         backups: Arc::clone(&shared.backups),
         subscriptions: Arc::clone(&shared.pubsub.here),

@@ -12,7 +12,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::reload::{Handle, Layer};
 
 /// The expected syntax, for error messages.
-const WANTED: &str = "error, warn, info or off, also by target as in info,openraft=warn";
+const WANTED: &str = "error, warn, info, debug or off, also by target as in info,openraft=warn";
 
 /// The current filter's text and its reload handle.
 struct Levels {

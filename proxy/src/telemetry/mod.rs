@@ -2,6 +2,7 @@
 //!
 //! | module | subject |
 //! |---|---|
+//! | [`libraries`] | the levels of events from libraries |
 //! | [`log_level`] | the reloadable log filter |
 //! | [`log_writer`] | the background writer thread |
 //! | [`repeated`] | suppression of repeated openraft messages |
@@ -11,6 +12,7 @@
 //!
 //! A process has one log, so its state is global.
 
+mod libraries;
 pub mod log_level;
 mod log_writer;
 pub(crate) mod redacted;
@@ -59,7 +61,12 @@ pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
         LogFormat::Text => lines.boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    let started = Registry::default().with(filter).with(Repeated::default()).with(lines).try_init();
+    let started = Registry::default()
+        .with(filter)
+        .with(libraries::Libraries)
+        .with(Repeated::default())
+        .with(lines)
+        .try_init();
     started.map_err(|error| cannot(error.to_string()))?;
     // Cannot fail: on a second call, `try_init` would already have failed.
     let _ = WRITER.set(writer);

@@ -10,7 +10,7 @@ use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
 /// The target prefix to which suppression applies.
-const TARGET_PREFIX: &str = "openraft";
+const TARGET_PREFIX: &str = "openraft::";
 /// How many messages per call site are logged before suppression starts. They may concern different members.
 const BURST: u32 = 3;
 /// The initial suppression window. It doubles while the messages continue.

@@ -203,6 +203,7 @@ impl Consensus for RaftConsensus {
         tickets: &[Option<Ticket>],
         deadlines: &[Instant],
     ) -> Vec<Outcome> {
+        tracing::debug!(leader, proposals = groups.len(), "writes are forwarded to the leader");
         let not_done = vec![Outcome::NotDone; groups.len()];
         let Some(last) = deadlines.iter().max().copied() else { return not_done };
         let Some(until) = self.leadership.deadline(leader, last).await else { return not_done };

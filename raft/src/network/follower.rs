@@ -164,6 +164,7 @@ pub(super) async fn send_entries(
     }
     let entries = EncodedEntries::of(&std::mem::take(&mut rpc.entries));
     let bytes = entries.bytes();
+    tracing::debug!(follower = follower.id, last, bytes, "entries are sent to a follower");
     let allowance = APPEND_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
     let payload = follower.append(&rpc, entries, Instant::now() + allowance);
     let answer = if bytes <= LARGE_PAYLOAD_BYTES {

@@ -39,8 +39,8 @@ use crate::types::NodeId;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the handshake may take once connected.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum number of idle connections kept.
-const MAX_IDLE: usize = 8;
+/// The maximum number of idle connections kept. During an adoption, each relayed command uses one.
+const MAX_IDLE: usize = 100;
 /// An upper bound on the header that precedes an append's entries.
 pub(crate) const MAX_HEAD_BYTES: usize = 256;
 /// The maximum size of a response.

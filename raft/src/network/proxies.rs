@@ -56,6 +56,7 @@ pub struct Proxies {
     leader: watch::Sender<Leader>,
     is_cut_off: watch::Sender<bool>,
     differing_keys: watch::Sender<Vec<String>>,
+    compared_equal_ms: watch::Sender<Option<u64>>,
 }
 
 impl Proxies {
@@ -90,6 +91,15 @@ impl Proxies {
     /// The first keys that differed in the last comparison of all content, as `'name' (db 0)`.
     pub fn differing_keys(&self) -> Vec<String> {
         self.differing_keys.borrow().clone()
+    }
+
+    /// When a comparison of all content last found no difference, in Unix milliseconds; `None` if none has since the start.
+    pub fn compared_equal_ms(&self) -> Option<u64> {
+        *self.compared_equal_ms.borrow()
+    }
+
+    pub(crate) fn set_compared_equal(&self, unix_ms: u64) {
+        self.compared_equal_ms.send_replace(Some(unix_ms));
     }
 
     /// Returns whether the keys have changed.

@@ -109,7 +109,9 @@ impl Campaign {
         if !has_leader && !removed && question.last < last {
             self.elections.lesser_candidate(question.vote);
         }
-        PreVoteAnswer { granted: !has_leader && !removed && question.last >= last, removed }
+        let granted = !has_leader && !removed && question.last >= last;
+        tracing::debug!(node = self.id, asker, granted, has_leader, removed, "a pre-vote is answered");
+        PreVoteAnswer { granted, removed }
     }
 
     /// Runs the election timer until openraft stops.
@@ -234,7 +236,9 @@ impl Campaign {
             Ok(Err(_)) => return CampaignOutcome::Ended,
             Err(_) => return CampaignOutcome::Denied,
         }
-        match self.ask().await {
+        let poll = self.ask().await;
+        tracing::debug!(node = self.id, result = ?poll, "a pre-vote has ended");
+        match poll {
             Poll::Granted => {}
             Poll::Denied => return CampaignOutcome::Denied,
             Poll::Unheard => return CampaignOutcome::Settled,

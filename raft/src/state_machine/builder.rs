@@ -103,8 +103,9 @@ impl SnapshotBuilder {
     }
 
     async fn build(&self) -> Result<(Meta, SnapshotFile), BuildError> {
-        let epoch = self.shared.quarantine.epoch();
-        if self.shared.uses_checkpoints() { self.checkpoint(epoch).await } else { self.dump(epoch).await }
+        let (epoch, is_checkpoint) = (self.shared.quarantine.epoch(), self.shared.uses_checkpoints());
+        tracing::debug!(is_checkpoint, live_bytes = self.shared.adapter.live_bytes(), "a snapshot is due");
+        if is_checkpoint { self.checkpoint(epoch).await } else { self.dump(epoch).await }
     }
 
     async fn checkpoint(&self, epoch: u64) -> Result<(Meta, SnapshotFile), BuildError> {

@@ -271,3 +271,42 @@ fn no_log_has_a_secret_in_it() {
         }
     }
 }
+
+#[test]
+fn debug_events_have_no_values_and_a_rolling_restart_logs_no_error() {
+    const VALUE: &str = "a-value-that-is-private-and-long-enough-to-be-evicted";
+    let mut cluster =
+        Cluster::prepare(&[Embedded, Embedded, tests::engine::Engine::StandIn], &[("log.format", "json")]);
+    cluster.nodes[1..].iter_mut().for_each(|node| node.set("log.level", "debug"));
+    cluster.launch_all();
+    assert!(!cluster.log(0).contains("DEBUG"));
+    config_set(&mut cluster.connect(0), "loglevel", "debug");
+    for node in 0..3 {
+        redis::pipe().set("key", VALUE).get("key").cmd("SAVE").exec(&mut cluster.connect(node)).unwrap();
+    }
+    cluster.settle();
+    for node in 0..3 {
+        cluster.stop(node);
+        cluster.launch(node);
+        wait_for("the node to serve", || {
+            redis::cmd("GET").arg("key").exec(&mut cluster.connect(node)).is_ok()
+        });
+    }
+    (0..3).for_each(|node| cluster.stop(node));
+    let text = [0, 1, 2].map(|node| cluster.log(node)).concat();
+    let at = |level: &str| {
+        Vec::from_iter(
+            lines(&text).into_iter().filter(|line| line["level"] == level).map(|line| line.to_string()),
+        )
+    };
+    assert_eq!(at("ERROR"), [""; 0]);
+    let debug = at("DEBUG").concat();
+    for event in ["sent to a follower", "forwarded to the leader", "a snapshot is due", "flushed to Kiwi"] {
+        assert!(debug.contains(event), "{event}");
+    }
+    assert!(cluster.log(0).contains("DEBUG") && !debug.contains("openraft"));
+    assert!([VALUE, SECRET, "finalize"].iter().all(|private| !text.contains(private)));
+    let first = &lines(&cluster.log(2))[0];
+    assert_eq!(first["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(first["storage"], format!("kiwi at {}", cluster.kiwi(2).address()));
+}

@@ -296,3 +296,29 @@ fn a_conflicting_demo_is_rejected_and_leaves_the_directory_unchanged() {
     assert_ne!(config(), before);
     assert!(!config().contains(SECRET));
 }
+
+#[test]
+fn check_warns_of_options_without_effect_and_short_help_is_short() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |args: &str| {
+        let mut command = std::process::Command::new(tests::cluster::binary());
+        let output = command.args(args.split_whitespace()).current_dir(&dir).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    for (options, says) in [
+        ("", "no configuration file"),
+        ("--node-data-dir data --storage-address 127.0.0.1:7379", "storage.kind is not set"),
+        ("--node-data-dir data --backup-destination /missing/backups", "is not a directory"),
+    ] {
+        let said = run(&format!("check {options}"));
+        assert!(said.contains(says) && !said.contains("is good"), "{said}");
+        assert!(said.contains(concat!(env!("CARGO_PKG_VERSION"), "; the storage is embedded")), "{said}");
+    }
+    assert!(run("--help").contains("Kiwi") && run("restore --help").contains("--storage-kind"));
+    for command in
+        ["", "serve", "check", "restore", "recover", "reset-access", "archive export", "ctl", "migrate"]
+    {
+        assert!(run(&format!("{command} -h")).lines().count() <= 50, "{command}");
+    }
+}

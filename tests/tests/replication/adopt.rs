@@ -1,5 +1,8 @@
 //! `RAFT.CLUSTER INIT ADOPT`: a cluster takes over the data of a standalone Kiwi.
 
+pub(crate) mod live;
+pub(crate) mod writers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
@@ -179,7 +182,7 @@ impl Nodes {
         cluster.kiwi_mut(0).launch();
         content.put(&mut cluster.kiwi(0).connect());
         cluster.launch_all();
-        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        cluster.wait_for_storage(0, "not adopted yet");
         Self { cluster }
     }
 
@@ -190,25 +193,6 @@ impl Nodes {
         spawn(move || {
             cmd("RAFT.CLUSTER").arg("INIT").arg("ADOPT").query(&mut node).map_err(|error| error.to_string())
         })
-    }
-
-    /// Whether a no-op write is rejected with `LOADING`.
-    fn is_loading(&self, index: usize) -> bool {
-        match cmd("DEL").arg("nothing").query::<Value>(&mut self.cluster.connect(index)) {
-            Ok(_) => false,
-            Err(error) => {
-                error.code() == Some("LOADING") && error.detail() == Some("Raft module is loading data")
-            }
-        }
-    }
-
-    /// Waits until a node starts or stops replying `LOADING`.
-    fn wait_for_loading(&self, index: usize, loading: bool) {
-        let deadline = Instant::now() + WAIT_TIMEOUT * 2;
-        while self.is_loading(index) != loading {
-            assert!(Instant::now() < deadline, "{}", self.cluster.log(0));
-            sleep(Duration::from_millis(2));
-        }
     }
 
     /// Asserts that every node holds `content`.
@@ -244,11 +228,6 @@ fn adopt_all_kinds(engine: Engine) {
     let again = ask(&mut first, &["RAFT.CLUSTER", "INIT"]).unwrap_err();
     assert!(again.contains("Already cluster member"), "{again}");
     let adopting = nodes.adopt();
-    nodes.wait_for_loading(1, true);
-    for words in [&["GET", "long"][..], &["DBSIZE"], &["SET", "a", "b"], &["KEYS", "*"], &["FLUSHALL"]] {
-        let refused = ask(&mut nodes.cluster.connect(2), words).unwrap_err();
-        assert!(refused.contains("Raft module is loading data"), "{words:?}: {refused}");
-    }
     assert_eq!(ask(&mut nodes.cluster.connect(2), &["PING"]), Ok(Value::SimpleString("PONG".to_owned())));
     let answer = adopting.join().unwrap().unwrap();
     let id = nodes.cluster.status(0).unwrap().cluster_id;
@@ -324,27 +303,27 @@ fn the_adopted_kiwi_keeps_all_its_data_throughout() {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn a_crash_during_adoption_leaves_the_kiwi_intact() {
+fn a_crash_while_kiwi_is_taken_over_loses_nothing() {
     engine::on_each_kiwi(|engine| {
         let content = content_of_several_flushes();
-        let mut cluster = Cluster::prepare(&[engine], &engine::ALL_ON_KIWI);
-        cluster.kiwi_mut(0).launch();
-        content.put(&mut cluster.kiwi(0).connect());
-        cluster.nodes[0].stop_at = Some("adoption-placed".to_owned());
-        cluster.launch_all();
-        let mut nodes = Nodes { cluster };
-        let _cut_off = nodes.adopt();
-        for next in [Some("adoption-marked".to_owned()), None] {
+        for step in ["adoption-placed", "adoption-marked"] {
+            let mut cluster = Cluster::prepare(&[engine], &engine::ALL_ON_KIWI);
+            cluster.kiwi_mut(0).launch();
+            content.put(&mut cluster.kiwi(0).connect());
+            cluster.nodes[0].stop_at = Some(step.to_owned());
+            cluster.launch_all();
+            let mut nodes = Nodes { cluster };
+            let _cut_off = nodes.adopt();
             wait_for("the node stops at its step", || process::hangs(nodes.cluster.pid(0)));
             nodes.cluster.kill(0);
             assert_whole(&content, &mut nodes.cluster.kiwi(0).connect());
-            nodes.cluster.nodes[0].stop_at = next;
+            nodes.cluster.nodes[0].stop_at = None;
             nodes.cluster.launch(0);
+            wait_for("the data is open", || ask(&mut nodes.cluster.connect(0), &["DBSIZE"]).is_ok());
+            nodes.cluster.settle();
+            content.check(&mut nodes.cluster.connect(0));
+            assert_whole(&content, &mut nodes.cluster.kiwi(0).connect());
         }
-        wait_for("the data is open", || ask(&mut nodes.cluster.connect(0), &["DBSIZE"]).is_ok());
-        nodes.cluster.settle();
-        content.check(&mut nodes.cluster.connect(0));
-        assert_eq!(nodes.cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
     });
 }
 
@@ -359,7 +338,6 @@ fn lists_are_readable_as_soon_as_the_adoption_ends() {
     cluster.launch_all();
     let nodes = Nodes { cluster };
     nodes.adopt().join().unwrap().unwrap();
-    assert_eq!(nodes.cluster.backend(0, "state"), "up");
     for key in content.lists.keys() {
         let first = redis::cmd("LINDEX").arg(key).arg(0).query(&mut nodes.cluster.connect(0));
         assert_eq!(first, Ok("e000000".to_owned()));
@@ -381,7 +359,8 @@ fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
     nodes.adopt().join().unwrap().unwrap();
     content.check(&mut nodes.cluster.connect(0));
     let work = |name| nodes.cluster.kiwi(0).cost(name).unwrap() as usize;
-    assert!(work("sscan:work") <= 3 * MEMBERS, "{}", work("sscan:work"));
+    // The copy and the verification each read the set.
+    assert!(work("sscan:work") <= 2 * 3 * MEMBERS, "{}", work("sscan:work"));
     assert_eq!(work("zrange:work"), 0);
 }
 
@@ -393,13 +372,25 @@ fn adoption_requires_an_empty_cluster_and_a_kiwi_with_data() {
 
 fn adopt_where_it_is_refused(engine: Engine) {
     let content = Content::many_strings(100);
-    let nodes = Nodes::start(engine, &content);
+    let mut nodes = Nodes::start(engine, &content);
     let mut client = nodes.cluster.connect(1);
+    // With an empty Kiwi in its place, the cluster opens.
+    let (data, aside) = (nodes.cluster.kiwi(0).data_dir(), nodes.cluster.dir().join("aside"));
+    nodes.cluster.kiwi_mut(0).kill();
+    std::fs::rename(&data, &aside).unwrap();
+    nodes.cluster.kiwi_mut(0).launch();
+    wait_for("the empty cluster", || ask(&mut client, &["DBSIZE"]).is_ok());
     assert!(ask(&mut client, &["SET", "k", "v"]).is_ok());
-    let refused = nodes.adopt().join().unwrap().unwrap_err();
-    assert!(refused.contains("the cluster is not empty"), "{refused}");
+    nodes.cluster.settle();
     let refused = ask(&mut client, &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
     assert!(refused.contains("nothing to adopt"), "{refused}");
+    nodes.cluster.kiwi_mut(0).kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&aside, &data).unwrap();
+    nodes.cluster.kiwi_mut(0).launch();
+    nodes.cluster.wait_for_storage(0, "ctl adopt");
+    let refused = nodes.adopt().join().unwrap().unwrap_err();
+    assert!(refused.contains("the cluster is not empty") && !refused.contains("FLUSHALL"), "{refused}");
     assert_eq!(ask(&mut nodes.cluster.kiwi(0).connect(), &["EXISTS", "key:000001"]), Ok(Value::Int(1)));
     assert!(ask(&mut client, &["FLUSHALL"]).is_ok());
     nodes.adopt().join().unwrap().unwrap();
@@ -413,34 +404,18 @@ fn adopt_where_it_is_refused(engine: Engine) {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn a_direct_write_to_kiwi_fails_the_adoption_and_loses_nothing() {
-    engine::on_each_kiwi(adopt_beside_a_writer);
-}
-
-fn adopt_beside_a_writer(engine: Engine) {
-    let content = Content::many_strings(20_000);
-    let nodes = Nodes::start(engine, &content);
-    let adopting = nodes.adopt();
-    nodes.wait_for_loading(1, true);
-    let mut kiwi = nodes.cluster.kiwi(0).connect();
-    let mut written = 0;
-    while !adopting.is_finished() {
-        let () = cmd("SET").arg(format!("late:{written}")).arg("x").query(&mut kiwi).unwrap();
-        written += 1;
-    }
-    let refused = adopting.join().unwrap().unwrap_err();
-    assert!(refused.contains("changed while it was read") || refused.contains("has new keys"), "{refused}");
-    assert!(nodes.is_loading(1));
-    let elsewhere = &mut nodes.cluster.connect(2);
-    assert!(ask(elsewhere, &["RAFT.CLUSTER", "INIT", "ADOPT", "ABORT"]).is_ok());
-    assert_eq!(ask(elsewhere, &["DBSIZE"]), Ok(Value::Int(0)));
-    let found: Option<Bytes> = cmd("GET").arg("key:000001").query(&mut kiwi).unwrap();
-    assert!(found.is_some(), "Kiwi has what it had");
-    for number in 0..written {
-        let () = cmd("DEL").arg(format!("late:{number}")).query(&mut kiwi).unwrap();
-    }
+fn before_cluster_version_7_clients_wait_for_the_adoption() {
+    let content = content_of_several_flushes();
+    let mut cluster = Cluster::prepare(&[Engine::StandIn], &[]);
+    cluster.nodes[0].speaks = Some(6);
+    cluster.kiwi_mut(0).launch();
+    content.put(&mut cluster.kiwi(0).connect());
+    cluster.launch_all();
+    let nodes = Nodes { cluster };
+    let refused = ask(&mut nodes.cluster.connect(0), &["LLEN", "list"]).unwrap_err();
+    assert!(refused.contains("ctl adopt"), "{refused}");
     nodes.adopt().join().unwrap().unwrap();
-    nodes.check(&content);
+    content.check(&mut nodes.cluster.connect(0));
 }
 
 #[test]
@@ -458,7 +433,7 @@ fn adopt_and_kill(engine: Engine) {
             let delay = rand::Rng::random_range(&mut rng, 0..1500);
             let mut nodes = Nodes::start(engine, &content);
             let adopting = nodes.adopt();
-            nodes.wait_for_loading(1, true);
+            wait_for("the adoption", || nodes.cluster.log(0).contains("is being adopted"));
             sleep(Duration::from_millis(delay));
             let leader = nodes.cluster.leader();
             let node = if victim == "the leader" { leader } else { 0 };
@@ -477,7 +452,7 @@ fn adopt_and_kill(engine: Engine) {
                 assert!(node == 0 || answer.is_ok(), "another leader takes its place: {answer:?}");
                 nodes.cluster.launch(node);
             }
-            nodes.wait_for_loading(1, false);
+            wait_for("the switch", || ask(&mut nodes.cluster.connect(1), &["DBSIZE"]).is_ok());
             nodes.check(&content);
         }
     }

@@ -250,7 +250,7 @@ fn in_database_mut<T>(
 /// Rejects client commands while data is being adopted, or loaded from another server.
 fn admit(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
     let is_exempt = || spec.flags.has(Flags::INTERNAL) || spec.flags.has(Flags::LOADING);
-    if keyspace.is_loading()? && !is_exempt() {
+    if keyspace.is_loading()? && !is_exempt() && !adoption::spares_selected(keyspace) {
         return Err(adoption::LOADING);
     }
     follow::admit_read(keyspace, spec)

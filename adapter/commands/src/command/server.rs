@@ -187,7 +187,7 @@ pub static COMMANDS: &[Spec] = &[
         "7.2.0",
         "O(N) where N is the number of nodes",
         "Returns the status of all members as JSON.",
-    ).syntax("[CONDITIONS]"),
+    ).syntax("[report(CONDITIONS | ADOPTION)]"),
     Spec::front("raft.help", 1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
@@ -325,10 +325,16 @@ static RAFT_NODE: &[Spec] = &[
 static RAFT_CLUSTER: &[Spec] = &[
     server("help", 2, TABLE, "7.2.0", "Returns helpful text about the different subcommands."),
     server("init", -2, MANAGE, "7.2.0", "Creates a cluster; with ADOPT, from the storage's existing data.")
-        .syntax("[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT) | adopt-dryrun(ADOPT DRYRUN))]"),
+        .syntax(
+            "[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT) | adopt-dryrun(ADOPT DRYRUN) | \
+             adopt-pause(ADOPT MAXPAUSE milliseconds:integer))]",
+        ),
     server("join", -3, MANAGE, "7.2.0", "Joins a cluster through the first node that admits this one.")
         .syntax("address..."),
     server("leave", -2, MANAGE, "7.2.0", "Removes this node from its cluster.").syntax("[FORCE]"),
+    server("readonly", 3, MANAGE, "7.2.0", "Closes the cluster to writes, or opens it again.")
+        .syntax("mode(ON | OFF)")
+        .brought_by(7),
     server(
         "version",
         -2,

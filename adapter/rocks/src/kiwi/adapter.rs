@@ -100,13 +100,7 @@ impl KiwiAdapter {
     pub fn open(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
         let index = Arc::new(EmbeddedAdapter::open_tracked(dir, config, wal)?);
         let cache = Arc::new(ValueCache::new(config.cache_size));
-        let client = Arc::new(Client::new(Target {
-            address: config.address.clone(),
-            username: config.username.clone(),
-            password: config.password.clone(),
-            connections: config.connections,
-            timeout: config.timeout,
-        }));
+        let client = Arc::new(Client::new(Target::of(config)));
         let (connection, connection_watch) =
             watch::channel(ConnectionState::Down(format!("connecting to {}", config.address)));
         let lists = Arc::new(ListLocks::default());
@@ -123,13 +117,7 @@ impl KiwiAdapter {
         let safe_reply = client.safe_reply();
         let inline =
             InlineLimits { keep: if wal { usize::MAX } else { config.keep_values }, reply: safe_reply };
-        let import = KiwiImport {
-            client: Arc::clone(&client),
-            index: Arc::clone(&index),
-            connections: config.connections,
-            progress: Arc::clone(&control.progress),
-            work: Arc::clone(&work),
-        };
+        let import = KiwiImport::new(config, Arc::clone(&index), Arc::clone(&control));
         let worker = Worker {
             gate: gate.clone(),
             losses: losses.clone(),
@@ -141,6 +129,7 @@ impl KiwiAdapter {
             lists,
             work: Arc::clone(&work),
             control: Arc::clone(&control),
+            relay: Arc::clone(&import.relay),
             is_standalone: wal,
             settle_time: config.settle_time,
             inline,
@@ -258,6 +247,7 @@ impl KiwiAdapter {
         self.warm_up.abort();
         self.control.stopping.store(true, Ordering::Release);
         self.work.notify_one();
+        self.import.relay.worker.notify_one();
         let Some(thread) = self.worker_thread.lock().unwrap_or_else(PoisonError::into_inner).take() else {
             return;
         };

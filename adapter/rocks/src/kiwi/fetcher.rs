@@ -305,6 +305,7 @@ impl FetchLoop {
         needs: Vec<RemoteValue>,
         is_padded: bool,
     ) -> Result<HashMap<ValueId, (ValuePointer, Bytes)>, FetchError> {
+        tracing::debug!(values = needs.len(), is_padded, "values are fetched from Kiwi");
         let elements = needs.iter().filter(|(id, _)| matches!(id.part, Part::Element(..)));
         let mut lists: Vec<&[u8]> = elements.map(|(id, _)| &id.key[..]).collect();
         lists.dedup();

@@ -21,6 +21,8 @@ use crate::embedded::offload::worker_state::WorkerState;
 
 /// The number of fixed markers. An instance that holds none of them gets an extra one.
 const MARKERS: usize = 16;
+const UNMARKED: &str = "it holds data without this node's ownership marker; adopt that into an empty cluster with \
+    `raft-proxy ctl adopt`, or start Kiwi on another data-dir";
 /// The start of a trailing marker's key. Only a key with the same start can sort after it.
 const TRAILING_PREFIX: &[u8] = &[0xff; 128];
 
@@ -43,6 +45,12 @@ pub(super) enum Ownership {
     Adopted(String),
     /// This node has adopted the data, and an unfinished takeover has already set the markers.
     HalfAdopted,
+}
+
+impl Ownership {
+    pub(super) fn unmarked() -> Self {
+        Self::Unmarked(UNMARKED.to_owned())
+    }
 }
 
 fn key(number: usize) -> Vec<u8> {
@@ -233,15 +241,10 @@ fn marked(
 
 /// Classifies a Kiwi without markers.
 async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, RequestError> {
-    let address = client.address();
     if is_empty(client).await? {
         return Ok(Ownership::Empty);
     }
-    let reason = format!(
-        "{address} holds data without this node's ownership marker; give the node an empty Kiwi (FLUSHALL, \
-         or another data-dir), or adopt the data with RAFT.CLUSTER INIT ADOPT on this node"
-    );
-    Ok(if is_adopted { Ownership::Adopted(reason) } else { Ownership::Unmarked(reason) })
+    Ok(if is_adopted { Ownership::Adopted(UNMARKED.to_owned()) } else { Ownership::unmarked() })
 }
 
 /// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it returns nil for an instance that fails to read.

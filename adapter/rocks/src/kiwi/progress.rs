@@ -4,12 +4,15 @@ use std::io::{self, Read};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use adapter_api::ImportProgress;
+
 /// What is running, and how much it has processed.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     activity: Mutex<Option<&'static str>>,
     keys: AtomicU64,
     bytes: AtomicU64,
+    total_keys: AtomicU64,
 }
 
 /// Ends an activity when dropped.
@@ -18,10 +21,24 @@ pub(super) struct Running<'p>(&'p Progress);
 impl Progress {
     /// Starts counting from zero.
     pub(super) fn begin(&self, activity: &'static str) -> Running<'_> {
+        self.restart(activity, 0);
+        Running(self)
+    }
+
+    /// Starts the next step of what is running. `total_keys` is 0 if it is unknown.
+    pub(super) fn restart(&self, activity: &'static str, total_keys: u64) {
+        self.total_keys.store(total_keys, Relaxed);
         self.keys.store(0, Relaxed);
         self.bytes.store(0, Relaxed);
         *self.activity() = Some(activity);
-        Running(self)
+    }
+
+    pub(super) fn current(&self) -> Option<ImportProgress> {
+        let mut current = ImportProgress::default();
+        current.step = (*self.activity())?.to_owned();
+        [current.keys, current.total_keys, current.bytes] =
+            [&self.keys, &self.total_keys, &self.bytes].map(|count| count.load(Relaxed));
+        Some(current)
     }
 
     pub(super) fn add_key(&self) {

@@ -71,7 +71,23 @@ fn catalog(archive: &Archive, args: &ArgMatches) -> Result<Catalog, Failure> {
         (_, []) => Err(Failure::Failed("the destination has no backups".to_owned())),
         (None, [only]) => Ok(archive.catalog(only)?),
         (Some(name), _) if all.contains(name) => Ok(archive.catalog(name)?),
-        _ => Err(Failure::Usage(format!("give --timeline with one of: {}", all.join(", ")))),
+        _ => {
+            let lines = all.iter().map(|name| Ok(format!("\n  {name}  {}", dates(&archive.catalog(name)?))));
+            Err(Failure::Usage(format!(
+                "give --timeline with one of:{}",
+                lines.collect::<Result<String, Failure>>()?
+            )))
+        }
+    }
+}
+
+fn dates(catalog: &Catalog) -> String {
+    let spans = catalog.spans();
+    match spans.first().zip(spans.last()) {
+        Some((first, last)) => {
+            format!("{} to {}", utc::rfc3339(first.from.time_ms), utc::rfc3339(last.end_ms))
+        }
+        None => "no backup".to_owned(),
     }
 }
 

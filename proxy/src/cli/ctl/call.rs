@@ -94,6 +94,13 @@ pub(super) fn plain(frame: &BytesFrame) -> Value {
     }
 }
 
+/// A reply of names and values as a JSON object.
+pub(super) fn fields(frame: &BytesFrame) -> Value {
+    let reply = plain(frame);
+    let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
+    pairs.filter_map(|pair| Some((pair[0].as_str()?, pair[1].clone()))).collect()
+}
+
 /// Prints JSON.
 pub(super) fn print_json(value: &Value) -> Result<(), Failure> {
     let text = serde_json::to_string_pretty(value).map_err(Failure::because("cannot write JSON"))?;

@@ -1,18 +1,32 @@
 //! `ctl detach`: makes a node's storage server usable on its own.
 
-use serde_json::{Map, Value};
+use clap::{Arg, ArgAction, Command};
 
-use super::call::{Call, plain};
+use super::call::{Call, fields};
 use crate::cli::failure::Failure;
 
+const CLOSED: &str = "The cluster refuses writes until `raft-proxy ctl read-only off`";
+
+pub(super) fn command() -> Command {
+    Command::new("detach").about("Make a node's Kiwi usable on its own, and stop using it").arg(
+        Arg::new("read-only")
+            .long("read-only")
+            .action(ArgAction::SetTrue)
+            .help("Close the cluster to writes first, so that Kiwi misses none"),
+    )
+}
+
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
+    let closes = call.args.get_flag("read-only");
+    if closes {
+        call.ask(&["RAFT.CLUSTER", "READONLY", "ON"])?;
+    }
     // `--timeout` bounds only the drain.
-    let mut client = call.patient_client()?;
-    let reply = plain(&client.call(&["RAFT.NODE", "DETACH", &call.patience.as_secs().to_string()])?);
-    let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
-    let fields: Map<String, Value> =
-        pairs.filter_map(|pair| Some((pair[0].as_str()?.to_owned(), pair[1].clone()))).collect();
-    let fields = Value::Object(fields);
+    let seconds = call.patience.as_secs().to_string();
+    let reply = call.patient_client().and_then(|mut client| client.call(&["RAFT.NODE", "DETACH", &seconds]));
+    let fields = fields(
+        &reply.map_err(|error| if closes { Failure::Failed(format!("{error}. {CLOSED}")) } else { error })?,
+    );
     let mut text = format!(
         "The storage is detached at index {}: {} keys verified, {} with an expiry time",
         fields["index"], fields["keys"], fields["expiring_keys"]
@@ -20,6 +34,13 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if let Some(path) = fields["export_path"].as_str() {
         let count = &fields["exported_keys"];
         text += &format!("\n{count} keys that it cannot hold in full are in {path} on that node");
+    }
+    if closes {
+        text += &format!("\n{CLOSED}");
+    } else if fields["read_only"] != 1 && !call.args.get_flag("json") {
+        eprintln!(
+            "Warning: the cluster still accepts writes, which this Kiwi will lack; `raft-proxy ctl read-only on` stops them."
+        );
     }
     call.show(&text, fields)
 }

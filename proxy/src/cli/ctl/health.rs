@@ -3,12 +3,11 @@
 use raft::status::MemberStatus;
 use serde_json::json;
 use tabled::Tabled;
-use tabled::settings::Style;
 
 use super::super::failure::Failure;
-use super::super::status;
+use super::super::{status, terminal};
 use super::call::{Call, print_json};
-use crate::conditions::{Condition, Verdict};
+use crate::conditions::{CRITICAL, Condition, Verdict};
 
 #[derive(Tabled)]
 struct Row {
@@ -20,7 +19,7 @@ struct Row {
 
 /// Prints the health of all members, and fails if there is any condition.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
-    let Verdict { members, conditions } = status::ask_verdict(call.address, &call.login, call.patience)?;
+    let Verdict { members, conditions, .. } = status::ask_verdict(call.address, &call.login, call.patience)?;
     let rows: Vec<Row> = members.iter().map(|member| row(member, &conditions)).collect();
     let (cluster, healthy) = (messages(&conditions, None), conditions.is_empty());
     if call.args.get_flag("json") {
@@ -34,10 +33,13 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
             &json!({ "healthy": healthy, "error": cluster, "nodes": nodes, "conditions": conditions }),
         )?;
     } else {
-        println!("{}", tabled::Table::new(&rows).with(Style::sharp()));
-        conditions.iter().for_each(|condition| println!("{condition}"));
+        terminal::print_table(&rows);
+        conditions.iter().for_each(terminal::print_wrapped);
     }
+    let is_shown =
+        !call.args.get_flag("json") && conditions.iter().all(|condition| condition.severity != CRITICAL);
     match cluster {
+        Some(_) if is_shown => Err(Failure::Unhealthy("the cluster has warnings".to_owned())),
         Some(error) => Err(Failure::Unhealthy(error)),
         None if !healthy => Err(Failure::Unhealthy("not every node is healthy".to_owned())),
         None => Ok(()),

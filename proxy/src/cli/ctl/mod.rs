@@ -3,6 +3,7 @@
 //! Every subcommand sends one or a few commands to a node's client port (`RAFT.HELP` lists them), and prints text or
 //! JSON. Exit codes: 0 success; 1 failed or rejected; 2 unhealthy (`status`, `health`, `digest --all`); 64 usage error.
 
+mod adopt;
 mod call;
 mod compact;
 mod detach;
@@ -48,15 +49,7 @@ pub(super) fn command() -> Command {
         .about("Inspect or change a cluster")
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .arg(
-            Arg::new("addr")
-                .long("addr")
-                .env(super::flags::ADDRESS)
-                .value_name("HOST:PORT")
-                .default_value("127.0.0.1:6400")
-                .global(true)
-                .help("A node's client port"),
-        )
+        .arg(super::address::arg("addr").default_value("127.0.0.1:6400").global(true))
         .args(login().map(|arg| arg.global(true)))
         .arg(json_flag().global(true))
         .arg(
@@ -118,9 +111,16 @@ pub(super) fn command() -> Command {
                         .help("Raise it to the newest that all nodes support; this cannot be undone"),
                 ),
         )
+        .subcommand(adopt::command())
+        .subcommand(detach::command())
         .subcommand(
-            Command::new("detach")
-                .about("Make a node's storage usable on its own, and stop using it; stop all writers first"),
+            Command::new("read-only").about("Close the cluster to writes, or open it again").arg(
+                Arg::new("mode")
+                    .value_name("MODE")
+                    .required(true)
+                    .value_parser(["on", "off"])
+                    .help("Whether writes are refused"),
+            ),
         )
         .subcommand(void::command())
         .subcommand(
@@ -193,6 +193,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             )
         }
         "version" => version::run(&call),
+        "adopt" => adopt::run(&call),
+        "read-only" => {
+            let mode = call.text("mode");
+            call.change(&["RAFT.CLUSTER", "READONLY", mode], format_args!("read-only mode is {mode}"))
+        }
         "void" => void::run(&call),
         "compact" => compact::run(&call),
         "detach" => detach::run(&call),

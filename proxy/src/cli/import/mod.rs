@@ -43,15 +43,7 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(PathBuf))
                 .help("For each shard: an RDB file, AOF, AOF directory, tar archive, - or s3:// URL"),
         )
-        .arg(
-            Arg::new("to")
-                .long("to")
-                .visible_alias("addr")
-                .env(super::flags::ADDRESS)
-                .value_name("HOST:PORT")
-                .required_unless_present("dry-run")
-                .help("Any node's client port"),
-        )
+        .arg(super::address::arg("to").required_unless_present("dry-run"))
         .arg(
             Arg::new("dry-run")
                 .long("dry-run")
@@ -118,6 +110,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         format!("skipping key \"{}\" of database {database}, which {reason}", key.escape_ascii())
     }));
     warnings.extend(target.as_ref().and_then(|target| target.size_warning(survey.bytes)));
+    if survey.contents.matches == Some([0, 0]) {
+        warnings.push("no key matches the patterns, so none is imported".to_owned());
+    }
     let is_json = args.get_flag("json");
     for warning in warnings.iter().filter(|_| !is_json) {
         eprintln!("Warning: {warning}.");
@@ -133,6 +128,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             "bytes": source.bytes(),
             "rdb_keys": contents.rdb_keys,
             "aof_commands": contents.aof_commands,
+            "matching_rdb_keys": contents.matches.map(|[keys, _]| keys),
             "databases": survey.databases,
             "skipped_keys": contents.skipped.len(),
             "warnings": warnings,
@@ -143,10 +139,14 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         return Ok(());
     }
     let (path, size) = (source.names().join(", "), HumanBytes(source.bytes()));
+    let count = |kind: usize, all: u64| {
+        contents.matches.map_or(all.to_string(), |matches| format!("{} of {all}", matches[kind]))
+    };
+    let (in_rdb, commands) = (count(0, contents.rdb_keys), count(1, contents.aof_commands));
     let read = match (contents.rdb_keys, contents.aof_commands) {
-        (keys, 0) => format!("{size}, {keys} keys"),
-        (0, commands) => format!("{size}, {commands} commands"),
-        (keys, commands) => format!("{size}, {keys} keys and {commands} commands"),
+        (_, 0) => format!("{size}, {in_rdb} keys"),
+        (0, _) => format!("{size}, {commands} commands"),
+        _ => format!("{size}, {in_rdb} keys and {commands} commands"),
     };
     match keys {
         Some(keys) => println!("Imported {path} ({read}) in {seconds:.1} s. The cluster has {keys} keys."),

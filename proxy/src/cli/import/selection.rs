@@ -23,6 +23,10 @@ pub(super) struct Selector<'s> {
     sources: HashMap<[u8; 16], (u32, u8)>,
     skipped_names: HashSet<Bytes>,
     pub(super) skipped: Vec<SkippedKey>,
+    /// With patterns, the keys of RDB files and the commands of AOFs that match them.
+    pub(super) matches: [u64; 2],
+    /// The commands for one key of an RDB file are consecutive.
+    last_match: Option<(u8, Bytes)>,
 }
 
 impl<'s> Selector<'s> {
@@ -34,6 +38,8 @@ impl<'s> Selector<'s> {
             sources: HashMap::new(),
             skipped_names: HashSet::new(),
             skipped: Vec::new(),
+            matches: [0; 2],
+            last_match: None,
         }
     }
 
@@ -78,6 +84,10 @@ impl<'s> Selector<'s> {
             keys.iter().copied().filter(|at| self.selection.selects(call[*at])).collect();
         if is_logged && selected.iter().any(|at| self.skipped_names.contains(call[*at])) {
             return refuse("uses a skipped key");
+        }
+        if let Some(key) = selected.first().map(|at| (database, args[*at].clone())) {
+            let is_new = is_logged || self.last_match.replace(key.clone()) != Some(key);
+            self.matches[usize::from(is_logged)] += u64::from(is_new);
         }
         if merges {
             selected.iter().try_for_each(|at| self.claim(database, target, call[*at]))?;

@@ -72,6 +72,8 @@ type Visitor<'v> = dyn FnMut(Record<'_>) -> Result<(), Failure> + 'v;
 pub(super) struct Contents {
     pub(super) rdb_keys: u64,
     pub(super) aof_commands: u64,
+    /// How many of those keys and commands match the patterns, if there are any.
+    pub(super) matches: Option<[u64; 2]>,
     /// Unsupported items that were skipped.
     pub(super) ignored: BTreeSet<String>,
     pub(super) skipped: Vec<rdb::SkippedKey>,
@@ -125,7 +127,8 @@ impl Source {
             shard.iter().zip(1..).try_for_each(|(part, number)| pass.part(part, number == shard.len(), &bar))
         });
         bar.finish_and_clear();
-        read.map(|()| Contents { skipped: pass.selector.skipped, ..pass.contents })
+        let matches = self.options.selection.has_patterns().then_some(pass.selector.matches);
+        read.map(|()| Contents { matches, skipped: pass.selector.skipped, ..pass.contents })
     }
 }
 

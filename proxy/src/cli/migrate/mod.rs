@@ -67,12 +67,12 @@ pub(super) fn command() -> Command {
             )
             .required(true)
             .value_parser(address),
-            option("to", "HOST:PORT,...", "Client ports of the target; the others are used when one fails")
+            super::address::arg("to")
+                .value_name("HOST[:PORT],...")
+                .help("Client ports of the target; the others are used when one fails")
                 .required(true)
                 .value_delimiter(',')
-                .visible_alias("addr")
-                .env(flags::ADDRESS)
-                .value_parser(address),
+                .value_parser(move |text: &str| address(&super::address::host_port(text)?)),
             option("method", "METHOD", "How to copy; auto is psync where the source permits it")
                 .default_value("auto")
                 .value_parser(["auto", "psync", "scan"]),

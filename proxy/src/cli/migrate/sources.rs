@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::server::{Info, Server};
 use crate::cli::Failure;
+use crate::resp::client::Value;
 
 pub(super) struct Sources {
     pub(super) servers: Vec<Server>,
@@ -13,6 +14,12 @@ pub(super) struct Sources {
 
 impl Sources {
     pub(super) fn discover(mut seed: Server) -> Result<Self, Failure> {
+        if is_kiwi(&mut seed)? {
+            return Err(Failure::Failed(format!(
+                "{} is a Kiwi: start a node beside it, and run `raft-proxy ctl adopt`; see docs/kiwi-migration.md",
+                seed.address()
+            )));
+        }
         if seed.info(&["cluster"])?.number("cluster_enabled") == 0 {
             return Ok(Self { servers: vec![seed], slots: BTreeMap::new() });
         }
@@ -45,6 +52,13 @@ impl Sources {
     pub(super) fn infos(&mut self, sections: &[&str]) -> Result<Vec<Info>, Failure> {
         self.servers.iter_mut().map(|server| server.info(sections)).collect()
     }
+}
+
+/// Kiwi's `INFO` claims to be that of a Redis, but has no role.
+fn is_kiwi(server: &mut Server) -> Result<bool, Failure> {
+    let names_kiwi = |hello| matches!(hello, Value::Array(fields) if fields.get(1).is_some_and(|name| name.text() == "kiwi"));
+    Ok(server.info(&["replication"])?.text("role").is_empty()
+        && names_kiwi(server.try_call(&["HELLO", "2"])?))
 }
 
 /// The sum of one count of the section `keyspace`, by database.

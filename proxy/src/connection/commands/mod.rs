@@ -9,6 +9,7 @@
 //! | [`watch`] | `WATCH` |
 //! | [`blocking`] | commands that wait for an element |
 //! | [`pubsub`] | Pub/Sub |
+//! | [`relayed`] | commands for a storage whose data is not adopted yet |
 //! | [`local`] | the commands that the proxy answers itself, and rejected commands |
 
 mod blocking;
@@ -16,6 +17,7 @@ pub(super) mod group;
 pub(super) mod inline_reads;
 mod local;
 pub(super) mod pubsub;
+mod relayed;
 pub(super) mod time_slice;
 mod transaction;
 mod watch;

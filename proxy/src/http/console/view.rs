@@ -82,7 +82,8 @@ fn denial(command: &[&str], check: &Result<(), Failure>) -> Option<(String, Valu
 
 async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
     // First, because it can take a second.
-    let Verdict { members, conditions } = Verdict::new(shared, shared.members().await).await;
+    let Verdict { members, conditions, contents } =
+        Verdict::with_contents(shared, shared.members().await).await;
     let config = shared.config.load_full();
     let history = (!config.metrics.history_retention.is_zero()).then_some(config.metrics.history_interval);
     json!({
@@ -90,6 +91,7 @@ async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
         "node": shared.handle.status(),
         "members": members,
         "conditions": conditions,
+        "contents": contents,
         "size": config.cluster.size,
         "rejoin": config.cluster.rejoin,
         "health": shared.handle.health_view(),

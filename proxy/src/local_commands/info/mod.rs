@@ -21,13 +21,13 @@ use std::fmt::{Display, Write as _};
 
 use ::raft::status::Role;
 use adapter::Reply;
-use adapter::command::adoption::State;
 use adapter::command::arg;
 use adapter::keyspace::{MAX_DATABASES, SCRIPTS};
 use bytes::Bytes;
 
 use super::context::Context;
 use super::sentinel;
+use crate::cluster::adoption::gate::Route;
 use crate::shared::Shared;
 
 pub(super) use memory::{Memory, human, percent};
@@ -188,28 +188,38 @@ fn is_starting(shared: &Shared) -> bool {
     shared.handle.status().role == Role::Starting
 }
 
-/// Whether data is being adopted.
+/// Whether data that is not adopted yet keeps clients from being served.
 pub(crate) async fn is_loading(shared: &Shared) -> bool {
-    let read = shared.handle.adapter().read(0, vec![Bytes::from_static(b"raft.adoption")], 0).await;
-    State::from_reply(&read.reply).is_some()
+    match shared.adoption.gate.route(&shared.handle).await {
+        Some(Route::Source(_)) => !shared.has_version(adapter::version::WITH_LIVE_ADOPTION),
+        route => matches!(route, Some(Route::Blocked(_))),
+    }
+}
+
+/// The keys of all client databases.
+pub(crate) async fn key_count(handle: &::raft::Handle) -> u64 {
+    let of_clients =
+        all_databases(handle).await.into_iter().filter(|[number, ..]| *number < i64::from(MAX_DATABASES));
+    of_clients.map(|[_, keys, _]| keys.unsigned_abs()).sum()
 }
 
 /// The number, key count and expiring key count of each non-empty client database.
 pub(super) async fn databases(shared: &Shared) -> Vec<[i64; 3]> {
-    let mut databases = all_databases(shared).await;
+    let mut databases = all_databases(&shared.handle).await;
     databases.retain(|[number, ..]| *number < i64::from(MAX_DATABASES));
     databases
 }
 
 /// The number of cached scripts. Their bodies are not read, because an external storage may be unresponsive.
 async fn scripts(shared: &Shared) -> i64 {
-    let own = all_databases(shared).await.into_iter().find(|[number, ..]| *number == i64::from(SCRIPTS));
+    let own =
+        all_databases(&shared.handle).await.into_iter().find(|[number, ..]| *number == i64::from(SCRIPTS));
     own.map_or(0, |[_, keys, _]| keys)
 }
 
 /// Like `databases`, but includes internal ones. There is no read barrier, so that `INFO` works without a leader.
-async fn all_databases(shared: &Shared) -> Vec<[i64; 3]> {
-    let read = shared.handle.adapter().read(0, vec![Bytes::from_static(b"raft.keyspace")], 0).await;
+async fn all_databases(handle: &::raft::Handle) -> Vec<[i64; 3]> {
+    let read = handle.adapter().read(0, vec![Bytes::from_static(b"raft.keyspace")], 0).await;
     let Reply::Array(databases) = read.reply else { return Vec::new() };
     let counts = |database: Reply| match database {
         Reply::Array(counts) => match counts[..] {

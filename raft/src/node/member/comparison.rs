@@ -178,6 +178,9 @@ impl Comparison {
         *content = Finding::of(tally.judge(self.replica.id, &witnesses), |_, others| {
             format!("nodes {others:?} have different content; {}", tally.describe())
         });
+        if tally.is_equal() {
+            self.proxies.set_compared_equal(host::unix_ms());
+        }
         let are_new = self.proxies.set_differing_keys(&tally.named);
         if let Some(finding) = content {
             if are_new || finding.is_outvoted {

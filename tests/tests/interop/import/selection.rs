@@ -50,6 +50,14 @@ fn shards_are_merged_unless_a_key_appears_twice() {
     assert_eq!(take_keys(&node), "0:a 0:b 1:a");
     succeeded(both("--match a --map-db 0:1 --map-db 1:7").output().unwrap());
     assert_eq!(take_keys(&node), "1:a 7:a");
+    for (pattern, count) in [("typo", 0), ("a", 2)] {
+        let output = both(&format!("--dry-run --match {pattern}")).output().unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(&format!(" {count} of 5 keys")),
+            "{output:?}"
+        );
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("no key matches"), count == 0);
+    }
 }
 
 #[test]

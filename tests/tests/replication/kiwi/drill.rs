@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::Command;
 use std::thread::{scope, sleep, spawn};
 use std::time::{Duration, Instant};
 
@@ -10,8 +9,11 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use redis::{Connection, Value, cmd};
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::engine;
+
+use crate::adopt::live::ctl;
+use crate::adopt::writers::Writers;
 
 /// A *part* is 100 strings, a hash, a list, a set and a sorted set: about this many bytes.
 const PART_BYTES: u64 = 400_000;
@@ -125,11 +127,11 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
         cluster.kiwi_mut(0).launch();
-        for_all_parts(parts, || cluster.kiwi(0).connect(), write);
+        timed("load into the lone Kiwi", || for_all_parts(parts, || cluster.kiwi(0).connect(), write));
         println!("MB of the lone Kiwi before a restart: {}", megabytes(&cluster.kiwi(0).data_dir()));
         cluster.kiwi_mut(0).kill();
         cluster.launch_all();
-        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        cluster.wait_for_storage(0, "not adopted yet");
         println!("{size} MB take {} MB on the lone Kiwi", megabytes(&cluster.kiwi(0).data_dir()));
         let mut operator = cluster.connect(0);
         operator.set_read_timeout(None).unwrap();
@@ -138,21 +140,38 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
         println!("{estimates:?}");
         // If the adopting node were the one to die, it would start over.
         let killed = cluster.leader_other_than(0);
-        let adopting = spawn(move || {
-            timed("adoption", || ask::<String>(&mut operator, "RAFT.CLUSTER INIT ADOPT").unwrap())
+        let ports = [0, 3 - killed].map(|node| cluster.nodes[node].port);
+        let writers = Writers::start(&ports, "w");
+        let adopting = spawn(move || timed("adoption", || ctl(ports[1], "adopt").unwrap()));
+        timed("a quarter of the copy", || {
+            while !adopting.is_finished() && adopted_bytes(&cluster) < size * 1_000_000 / 4 {
+                sleep(Duration::from_millis(20));
+            }
         });
-        while !adopting.is_finished() && adopted_bytes(&cluster) < size * 1_000_000 / 4 {
-            sleep(Duration::from_millis(20));
-        }
         cluster.kill(killed);
         // A few megabytes can be adopted between two polls.
         assert!(size < 100 || !adopting.is_finished(), "the adoption ended before the kill");
         println!("the leader was killed at: {}", cluster.backend(0, "detail"));
-        adopting.join().unwrap();
+        timed("rest of the copy", || {
+            while !adopting.is_finished() && cluster.backend(0, "detail").contains("copying:") {
+                sleep(Duration::from_millis(100));
+            }
+        });
+        print!("{}", adopting.join().unwrap());
+        // The take-over of Kiwi and the first snapshot follow the switch.
+        sleep(Duration::from_millis(20 * size));
+        let record = writers.finish();
+        println!("{} writes; the longest wait was {:.2?}", record.writes(), record.longest_wait);
+        assert_eq!(record.errors, [""; 0]);
 
         let leader = cluster.leader();
         for_all_parts(parts, || cluster.connect(leader), check);
-        assert_eq!(ask(&mut cluster.connect(leader), "DBSIZE"), Ok(parts * 104));
+        record.check(&mut cluster.connect(leader));
+        assert_eq!(
+            ask::<Vec<String>>(&mut cluster.connect(leader), "KEYS [A-Z]*").unwrap().len() as u64,
+            parts * 104
+        );
+        println!("the cluster has all data, and each write once");
         write(&mut cluster.connect(leader), parts);
         cluster.launch(killed);
         (0..3).for_each(|node| wait_until_flushed(&cluster, node));
@@ -183,11 +202,8 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             wait_until_flushed(&cluster, 1);
         });
         restart_kiwi(&mut cluster, 1);
-        let address = format!("127.0.0.1:{}", cluster.nodes[1].port);
-        let output = timed("detach", || {
-            Command::new(binary()).args(["ctl", "detach", "--addr", &address]).output().unwrap()
-        });
-        assert!(output.status.success(), "{output:?}");
+        timed("detach", || ctl(cluster.nodes[1].port, "detach --read-only").unwrap());
+        record.check(&mut cluster.kiwi(1).connect());
         for_all_parts(parts + 1, || cluster.kiwi(1).connect(), check);
     });
 }

@@ -43,7 +43,7 @@ fn adopt(engine: Engine, kiwi_buffer: usize, settings: &[(&str, &str)]) -> Clust
     cmd("SET").arg("string").arg(&string).exec(&mut kiwi).unwrap();
     set_send_buffer(64 << 20);
     cluster.launch_all();
-    cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+    cluster.wait_for_storage(0, "not adopted yet");
     let mut client = cluster.connect(0);
     client.set_read_timeout(None).unwrap();
     ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
@@ -66,7 +66,8 @@ fn large_keys_are_adopted_in_a_few_requests() {
         let cluster = adopt(engine, 64 << 20, &[]);
         for (counter, limit) in [("sscan", 4), ("zrangebyscore", 4), ("getrange:work", 2 * STRING_BYTES)] {
             let cost = cluster.kiwi(0).cost(counter);
-            assert!(cost.is_none_or(|cost| cost < limit as u64), "{counter}: {cost:?}");
+            // The copy and the verification each read the key.
+            assert!(cost.is_none_or(|cost| cost < 2 * limit as u64), "{counter}: {cost:?}");
         }
     });
 }

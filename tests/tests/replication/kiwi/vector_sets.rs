@@ -47,7 +47,7 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
         let nearest = search(&mut kiwi);
         cluster.launch_all();
         cluster.wait_for_newest_version();
-        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        cluster.wait_for_storage(0, "not adopted yet");
         let mut client = cluster.connect(0);
 
         let (keys, obstacles) = dry_run(&mut client);
@@ -57,7 +57,7 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
             ["'large1'", "'large2'", "vector-max-k 1001"].iter().all(|part| refused.contains(part)),
             "{refused}"
         );
-        assert_eq!(ask(&mut client, "DBSIZE"), Ok(0));
+        assert_eq!(ask(&mut client, "VCARD large1"), Ok(1001));
         ask::<()>(&mut kiwi, "DEL large1 large2").unwrap();
         assert_eq!(dry_run(&mut client), (1, Vec::new()));
         ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
@@ -93,7 +93,7 @@ fn sets_around_the_batch_size_and_the_longest_name_are_adopted_and_detached() {
         (99..=101).for_each(|count| add(cluster.kiwi(0).port, &count.to_string(), count));
         cluster.launch_all();
         cluster.wait_for_newest_version();
-        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        cluster.wait_for_storage(0, "not adopted yet");
         let (mut client, mut kiwi) = (cluster.connect(0), cluster.kiwi(0).connect());
         ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
         for (key, len) in ["below", "at", "above"].into_iter().zip((1 << 20) - 1..) {

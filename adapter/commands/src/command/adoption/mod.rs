@@ -26,14 +26,18 @@ pub use op::Op;
 use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, MAX_DATABASES};
+use adapter_api::version::WITH_LIVE_ADOPTION;
 
+use super::generic::clear_client_databases;
 use super::{Call, Flags, Group, Keys, Spec, arg};
 
 /// The reserved key that holds the adoption state.
 pub const KEY: &[u8] = adapter_api::reserved::ADOPTION;
 /// The error that clients get during an adoption.
 pub const LOADING: Stop = Stop::text("LOADING Raft module is loading data");
+/// Why an adoption cannot begin.
+pub const HAS_DATA: &str = "the cluster is not empty, so it cannot adopt data; adopt it into a new cluster";
 
 const NAME: &str = "raft.adopt";
 const NOT_EMPTY: Stop =
@@ -180,7 +184,12 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
         }
         Some(state) if state.complete => return Err(COMPLETE),
         // An earlier attempt of the same node.
-        Some(_) => keyspace.clear()?,
+        Some(_) => discard(keyspace)?,
+        None if keyspace.cluster_version() >= WITH_LIVE_ADOPTION => {
+            if keyspace.database_sizes()?.iter().any(|size| size.database < MAX_DATABASES) {
+                return Err(Stop::say(format!("ERR {HAS_DATA}")));
+            }
+        }
         None if keyspace.key_count()? > 0 => return Err(NOT_EMPTY),
         None => {}
     }
@@ -235,8 +244,22 @@ fn aborts(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> O
     if state_of_attempt(Some(state), token)?.complete {
         keyspace.remove(KEY).map(drop)
     } else {
-        keyspace.clear()
+        discard(keyspace)
     }
+}
+
+/// Removes what an attempt has loaded.
+fn discard(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
+    if keyspace.cluster_version() < WITH_LIVE_ADOPTION {
+        keyspace.clear()
+    } else {
+        clear_client_databases(keyspace)
+    }
+}
+
+/// Whether the selected database holds the cluster's own state, which stays usable during an adoption.
+pub(super) fn spares_selected(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() >= WITH_LIVE_ADOPTION && keyspace.selected() >= MAX_DATABASES
 }
 
 fn malformed() -> Stop {

@@ -7,14 +7,17 @@
 //! |---|---|
 //! | `raft.source op [step …]` | applies an [`Op`], and replies with a [`Verdict`] |
 //! | `raft.sources` | returns the [`State`] |
+//! | `raft.readonly 0\|1` | refuses writes without a source |
 
 mod op;
+mod read_only;
 mod replay;
 mod state;
 
 pub use adapter_api::version::WITH_REPLICAOF as VERSION;
 use bytes::Bytes;
 pub use op::{Change, Op, Steps, Verdict};
+pub use read_only::{is_read_only, set_read_only};
 pub use replay::check;
 pub use state::{Link, Phase, Setup, Source, State};
 
@@ -39,6 +42,10 @@ pub(super) static COMMANDS: &[Spec] = &[
         "That of the commands that it carries",
         "Changes what the cluster follows, or applies commands of a source",
     ),
+    Spec::nested(read_only::NAME, 2, Group::Server, read_only::run)
+        .keys(Keys::None)
+        .brought_by(adapter_api::version::WITH_READ_ONLY)
+        .with(Flags::INTERNAL, "7.2.0", "O(1)", "Closes the cluster to writes, or opens it"),
     Spec::read(READ, 1, Group::Server, state::reply).keys(Keys::None).with(
         Flags::INTERNAL.or(Flags::FAST),
         "7.2.0",

@@ -118,6 +118,10 @@ pub(super) fn flushdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
 /// `FLUSHALL [ASYNC | SYNC]`
 pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     check_mode(call)?;
+    clear_client_databases(keyspace).map(|()| Reply::OK)
+}
+
+pub(crate) fn clear_client_databases(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
     let (own, selected) = (hidden_keys(keyspace)?, keyspace.selected());
     keyspace.clear()?;
     for own in own {
@@ -132,7 +136,7 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
         }
     }
     keyspace.select(selected);
-    Ok(Reply::OK)
+    Ok(())
 }
 
 /// A key in a hidden database.

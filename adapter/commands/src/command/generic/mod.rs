@@ -26,8 +26,8 @@ mod tests;
 use crate::command::server::WITH_MIGRATE;
 use crate::command::{Flags, Group, Keys, Spec};
 
-pub(crate) use databases::check_databases;
 pub use databases::number_of_database;
+pub(crate) use databases::{check_databases, clear_client_databases};
 pub(crate) use expire::Condition;
 pub(super) use migrate::keys as keys_of_migrate;
 pub use object::NO_LFU;

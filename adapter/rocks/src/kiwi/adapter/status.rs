@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use adapter_api::{Adapter, Fact, Health};
+use adapter_api::{Adapter, Claim, Fact, Health};
 
 use super::{KiwiAdapter, MAX_PENDING_CHANGES};
 use crate::kiwi::client::{SAFE_ARGS, SAFE_BYTES};
@@ -14,9 +14,11 @@ impl KiwiAdapter {
         let (state, progress) = (self.state(), self.control.progress.sentence());
         let is_rebuilding = self.rebuilding.load(Ordering::SeqCst);
         let mut parts = vec![format!("Kiwi at {}", self.config.address)];
+        let is_source = matches!(state, ConnectionState::Refused(_))
+            && self.import.relay.claim() == Claim::Unowned
+            && self.index.store().is_loading();
         match state.trouble() {
-            // A Kiwi that is being adopted is refused until the end.
-            Some(_) if progress.is_some() && matches!(state, ConnectionState::Refused(_)) => {}
+            Some(_) if is_source => parts.push("its data is not adopted yet".to_owned()),
             Some(reason) => parts.push(reason.to_owned()),
             None if is_rebuilding => {
                 let index = self.applied().position.index;
@@ -26,7 +28,7 @@ impl KiwiAdapter {
         }
         parts.extend(progress);
         let failing = self.control.failures.report().filter(|_| state.trouble().is_none());
-        let ok = state.trouble().is_none() && !is_rebuilding && failing.is_none();
+        let ok = (is_source || state.trouble().is_none()) && !is_rebuilding && failing.is_none();
         parts.extend(failing);
         Health { ok, detail: parts.join("; "), bytes: self.index.health().bytes }
     }

@@ -42,6 +42,18 @@ pub(crate) struct Target {
     pub(crate) timeout: Duration,
 }
 
+impl Target {
+    pub(crate) fn of(config: &conf::Storage) -> Self {
+        Self {
+            address: config.address.clone(),
+            username: config.username.clone(),
+            password: config.password.clone(),
+            connections: config.connections,
+            timeout: config.timeout,
+        }
+    }
+}
+
 /// The pool of connections.
 pub(crate) struct Client {
     target: Target,
@@ -58,8 +70,13 @@ struct Connection {
 impl Client {
     /// Must be called on a runtime.
     pub(crate) fn new(target: Target) -> Self {
+        Self { liveness: Liveness::start(), ..Self::unwatched(target) }
+    }
+
+    /// A pool without the timer that detects a hung Kiwi.
+    pub(crate) fn unwatched(target: Target) -> Self {
         let permits = Semaphore::new(target.connections);
-        Self { target, idle: Mutex::default(), permits, liveness: Liveness::start() }
+        Self { target, idle: Mutex::default(), permits, liveness: Arc::default() }
     }
 
     /// Whether Kiwi answers at all.
@@ -181,7 +198,10 @@ impl Client {
             }
         };
         self.exchange(&mut connection, login).await.map_err(|failure| match failure {
-            RequestError::Refused { error, .. } => RequestError::Connect { address, reason: error },
+            RequestError::Refused { error, .. } => RequestError::Connect {
+                address,
+                reason: format!("storage.password is not accepted: {error}"),
+            },
             other => other,
         })?;
         Ok(connection)
@@ -199,6 +219,10 @@ impl Client {
             Err(_) => return Err(self.no_answer("it timed out")),
         };
         match reply {
+            BytesFrame::Error(error) if error.starts_with("NOAUTH") => Err(RequestError::Connect {
+                address: self.target.address.clone(),
+                reason: "it requires a password (NOAUTH); set storage.password".to_owned(),
+            }),
             BytesFrame::Error(error) => Err(RequestError::Refused {
                 address: self.target.address.clone(),
                 request: name(&request),

@@ -26,7 +26,7 @@ pub(crate) struct Fingerprint {
 
 impl Fingerprint {
     pub(crate) fn add(&mut self, kind: Kind, key: &[u8], content: &KeyContent) {
-        let parts = [content.ordered.digest128().to_be_bytes(), content.unordered.to_be_bytes()];
+        let parts = content.digest().map(u128::to_be_bytes);
         self.keys += 1;
         self.sum = self.sum.wrapping_add(xxh3_128(&[&[kind.code()], parts.as_flattened(), key].concat()));
     }
@@ -66,7 +66,11 @@ impl KeyContent {
         self.entry(member, &comparable_score(score));
     }
 
-    fn add(&mut self, piece: Op) {
+    pub(super) fn digest(&self) -> [u128; 2] {
+        [self.ordered.digest128(), self.unordered]
+    }
+
+    pub(super) fn add(&mut self, piece: Op) {
         match piece {
             Op::New(_) => *self = Self::default(),
             Op::Piece(_, _, bytes) => self.bytes(&bytes),

@@ -11,6 +11,8 @@ use crate::kiwi::client::{Request, bulk, scanned};
 
 /// Keys per SCAN call, at first.
 const SCAN_KEYS: usize = 1000;
+/// The keys that a live copy reads, or verifies, in one go.
+pub(super) const PAGE_KEYS: usize = 4000;
 
 impl Scanner {
     /// Runs `task` for each client key of these types, up to `at_once` at a time, and passes the results to `collect`.
@@ -46,6 +48,32 @@ impl Scanner {
             collect(done.map_err(|_| ImportError::BrokenOff)?)?;
         }
         Ok(reserved)
+    }
+
+    /// The next distinct client keys. Advances the cursor, to `None` after the last page.
+    pub(super) async fn next_page(&self, cursor: &mut Option<Vec<u8>>) -> Result<Vec<Bytes>, ImportError> {
+        let mut page = Vec::new();
+        while let Some(from) = cursor.take_if(|_| page.len() < PAGE_KEYS) {
+            let (next, keys) = self.scan(&from, None).await?;
+            page.extend(keys.into_iter().filter(|key| !key.starts_with(RESERVED)));
+            *cursor = Some(next).filter(|next| next != b"0");
+        }
+        page.sort_unstable();
+        page.dedup();
+        Ok(page)
+    }
+
+    /// The type of a key, if it exists. Fails if that cannot be adopted.
+    pub(super) async fn kind(&self, key: &[u8]) -> Result<Option<Kind>, ImportError> {
+        let reply = self.ask(key, Request::new(&[b"TYPE", key])).await;
+        let name = bulk(reply.map_err(|error| import_error(key, error))?).unwrap_or_default();
+        match KINDS.into_iter().find(|known| known.name() == name) {
+            None if name != "none" => Err(unreadable(
+                key,
+                format!("it is of type {}, which cannot be adopted", name.escape_ascii()),
+            )),
+            kind => Ok(kind),
+        }
     }
 
     /// The next cursor and the next keys.
@@ -93,22 +121,11 @@ impl Scanner {
             let mut asking = JoinSet::new();
             for key in keys {
                 let scanner = self.clone();
-                asking.spawn(async move {
-                    let reply = scanner.ask(&key, Request::new(&[b"TYPE", &key])).await;
-                    (key, reply)
-                });
+                asking.spawn(async move { scanner.kind(&key).await });
             }
-            while let Some(asked) = asking.join_next().await {
-                let (key, reply) = asked.map_err(|_| ImportError::BrokenOff)?;
-                let kind = bulk(reply.map_err(|error| import_error(&key, error))?).unwrap_or_default();
-                let is_known =
-                    &kind[..] == b"none" || KINDS.iter().any(|known| known.name().as_bytes() == &kind[..]);
-                if !is_known {
-                    found.push(unreadable(
-                        &key,
-                        format!("it is of type {}, which cannot be adopted", kind.escape_ascii()),
-                    ));
-                }
+            for error in asking.join_all().await.into_iter().filter_map(Result::err) {
+                let ImportError::Unreadable { .. } = error else { return Err(error) };
+                found.push(error);
             }
             if next == b"0" {
                 return Ok(found);

@@ -4,29 +4,38 @@
 //! this node has adopted it ([`ImportSource::hand_over`]). From there on the [write-behind
 //! worker](super::write_behind) takes that Kiwi over in place: it adds ownership markers, and removes the expiry times
 //! on Kiwi's side.
+//!
+//! From cluster version 7, the copy is [`live`]. Before that, all writers must be stopped.
 
 pub(super) mod fingerprint;
 mod keys;
+mod live;
+mod named;
 mod pages;
+pub(super) mod relay;
 mod scan;
 mod survey;
 mod vectors;
+mod verify;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
-use adapter_api::{Adapter, ImportError, ImportSource, ImportSurvey};
+use adapter_api::{Adapter, Claim, ImportError, ImportSource, ImportSurvey, LiveSource};
 use adapter_commands::command::adoption::Op;
 use async_trait::async_trait;
+use conf::Storage;
+use relay::Relay;
 use scan::{ScannedKey, Scanner};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 
-use super::client::{Client, RequestError};
+use super::client::{Client, RequestError, Target};
 use super::compatibility::{self, ProbeError};
 use super::ownership::{self, Ownership};
-use super::progress::Progress;
+use super::write_behind::Control;
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 
@@ -36,7 +45,7 @@ const KINDS: [Kind; 6] = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind:
 const KEYS_AT_ONCE: usize = 128;
 /// How long one call waits for the worker to take Kiwi over, and the polling interval.
 const TAKE_OVER_WAIT: Duration = Duration::from_secs(30);
-const TAKE_OVER_CHECK: Duration = Duration::from_millis(20);
+const TAKE_OVER_CHECK: Duration = Duration::from_millis(5);
 
 impl From<ProbeError> for ImportError {
     fn from(error: ProbeError) -> Self {
@@ -56,12 +65,12 @@ impl From<RequestError> for ImportError {
 /// The import from a Kiwi that carries no ownership markers. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct KiwiImport {
+    /// Not the pool of the worker, which closes its connections while it refuses Kiwi.
     pub(super) client: Arc<Client>,
     pub(super) index: Arc<EmbeddedAdapter>,
     pub(super) connections: usize,
-    pub(super) progress: Arc<Progress>,
-    /// Wakes the write-behind worker.
-    pub(super) work: Arc<Notify>,
+    pub(super) control: Arc<Control>,
+    pub(super) relay: Arc<Relay>,
 }
 
 #[async_trait]
@@ -87,16 +96,19 @@ impl ImportSource for KiwiImport {
 
     async fn hand_over(&self) -> Result<(), ImportError> {
         let state = self.index.store().worker_state()?;
-        let (found, _) = ownership::read(&self.client, &state).await?;
-        if matches!(found, Ownership::Unmarked(_)) {
+        let (found, _) = ownership::read(&self.client, &state).await.inspect_err(|_| self.client.reset())?;
+        if matches!(found, Ownership::Unmarked(_) | Ownership::Empty) {
             self.index.flush().await?;
             self.request_refill()?;
             ownership::set_adopted(&self.client, &state).await?;
-            self.work.notify_one();
+            self.relay.worker.notify_one();
         }
-        // Clients must not change the index before the worker has matched it with Kiwi.
+        self.client.reset();
+        // Clients must not change the index before the worker has a snapshot of it that matches Kiwi.
         let deadline = Instant::now() + TAKE_OVER_WAIT;
-        while self.index.store().worker_state()?.awaits_refill() {
+        while !self.control.is_taking_over.load(Ordering::Acquire)
+            && self.index.store().worker_state()?.awaits_refill()
+        {
             if Instant::now() >= deadline {
                 return Err(ImportError::Unreachable("it has not been taken over yet".to_owned()));
             }
@@ -104,11 +116,26 @@ impl ImportSource for KiwiImport {
         }
         Ok(())
     }
+
+    fn live(&self) -> Option<&dyn LiveSource> {
+        Some(self)
+    }
 }
 
 impl KiwiImport {
+    pub(super) fn new(config: &Storage, index: Arc<EmbeddedAdapter>, control: Arc<Control>) -> Self {
+        let is_new =
+            index.store().worker_state().is_ok_and(|state| state.sequence == 0 && !state.extra.is_detached);
+        let (claim, pool) = (if is_new { Claim::Unknown } else { Claim::Unchecked }, || {
+            Client::unwatched(Target::of(config))
+        });
+        let relay = Arc::new(Relay::new(pool(), config.settle_time, claim));
+        Self { client: Arc::new(pool()), index, connections: config.connections, control, relay }
+    }
+
     /// Fails unless Kiwi has data that belongs to no node.
     async fn check_unowned(&self) -> Result<(), ImportError> {
+        self.client.reset();
         compatibility::refuse_raft_mode(&self.client).await?;
         let state = self.index.store().worker_state()?;
         if state.owner == 0 {
@@ -135,19 +162,20 @@ impl KiwiImport {
     }
 
     fn request_refill(&self) -> Result<(), StorageError> {
+        self.control.is_taking_over.store(false, Ordering::Release);
         let store = self.index.store();
         let state = store.worker_state()?;
         store.set_worker_state(&WorkerState { refill: Some(Refill::default()), lost: false, ..state })?;
-        self.work.notify_one();
+        self.relay.worker.notify_one();
         Ok(())
     }
 
     async fn read_twice(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError> {
-        let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.progress));
-        let running = self.progress.begin("its data is being adopted");
+        let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.control.progress));
+        let running = self.control.progress.begin("its data is being adopted");
         let first = self.scan_all(&scanner, Some(&pieces)).await?;
         drop((pieces, running));
-        let _running = self.progress.begin("its data is being adopted, and checked for changes");
+        let _running = self.control.progress.begin("its data is being adopted, and checked for changes");
         let second = self.scan_all(&scanner, None).await?;
         let all = scanner.count(None).await?;
         if !first.matches(&second) {

@@ -78,7 +78,9 @@ impl Scanner {
             Err(_) => Err(ReadError::Truncated),
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(RequestError::Refused { error, .. }))
-                if error.contains("WRONGTYPE") || error.contains("Key not found") =>
+                if ["WRONGTYPE", "Key not found", "key does not exist"]
+                    .iter()
+                    .any(|part| error.contains(part)) =>
             {
                 Err(ReadError::Other(changed(key)))
             }
@@ -138,7 +140,7 @@ impl Scanner {
             Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
-        self.progress.add_key();
+        self.note_key();
         let Some(pieces) = pieces else { return Ok(len) };
         match kind {
             Kind::String => self.string(key, len, pieces).await?,
@@ -179,6 +181,10 @@ impl Scanner {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn note_key(&self) {
+        self.progress.add_key();
     }
 
     /// Adds to the progress.

@@ -14,6 +14,10 @@ const MAX_LISTED: usize = 1000;
 impl Scanner {
     /// The keys of unknown types, and the vector sets beyond Kiwi's limits. Reads no values.
     pub(super) async fn obstacles(&self) -> Result<Vec<String>, ImportError> {
+        Ok([self.unlistable_vector_sets().await?, self.unknown_types().await?].concat())
+    }
+
+    pub(super) async fn unlistable_vector_sets(&self) -> Result<Vec<String>, ImportError> {
         let list = |scanner: Self, _, key: Bytes| async move {
             match scanner.number("VCARD", &key).await? {
                 0 => Ok(0),
@@ -36,10 +40,24 @@ impl Scanner {
             let (read, ()) = tokio::join!(read, count);
             read.map(|_| bytes)
         };
-        self.examine(&KINDS, measure).await
+        let mut survey = self.examine(&KINDS, measure).await?;
+        survey.obstacles.extend(self.unknown_types().await?);
+        Ok(survey)
     }
 
-    /// Runs `check`, which returns a size, on each key of these types. Also finds the keys of unknown types.
+    async fn unknown_types(&self) -> Result<Vec<String>, ImportError> {
+        let (all, mut known, mut obstacles) = (self.count(None).await?, 0, Vec::new());
+        for kind in KINDS {
+            known += self.count(Some(kind)).await?;
+        }
+        if all > known {
+            obstacles.extend(self.unsupported_keys().await?.iter().map(ImportError::to_string));
+        }
+        abridge(&mut obstacles);
+        Ok(obstacles)
+    }
+
+    /// Runs `check`, which returns a size, on each key of these types.
     async fn examine<F>(
         &self,
         kinds: &[Kind],
@@ -50,13 +68,6 @@ impl Scanner {
     {
         let mut survey = ImportSurvey::default();
         self.for_each_key(kinds, KEYS_AT_ONCE, check, |checked| add(&mut survey, checked)).await?;
-        let mut known = 0;
-        for kind in KINDS {
-            known += self.count(Some(kind)).await?;
-        }
-        if self.count(None).await? > known {
-            survey.obstacles.extend(self.unsupported_keys().await?.iter().map(ImportError::to_string));
-        }
         survey.obstacles.sort_unstable();
         abridge(&mut survey.obstacles);
         Ok(survey)

@@ -44,6 +44,9 @@ impl Scanner {
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
+        if len == 0 {
+            return send(pieces, Op::New(key.clone())).await;
+        }
         let names = self.vector_names(key, len).await?;
         send(pieces, Op::New(key.clone())).await?;
         for names in names.chunks(AT_ONCE) {

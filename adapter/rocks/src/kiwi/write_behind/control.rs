@@ -17,6 +17,8 @@ pub(crate) struct Control {
     pub(crate) stopping: AtomicBool,
     /// The process is about to exit: no change is held back.
     pub(crate) draining: AtomicBool,
+    /// The worker has what it needs to take over an adopted Kiwi, so clients may write.
+    pub(crate) is_taking_over: AtomicBool,
     /// A flush is in progress.
     pub(crate) busy: AtomicBool,
     /// The index has no archive, and is to begin one.

@@ -25,6 +25,7 @@ impl Worker {
         let will_be_emptied = state.awaits_refill();
         let (found, mut lineage) =
             self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
+        let found = self.relay.classify(found);
         let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
         // No value on Kiwi is needed after a clear. A crash may still lose the clear, so the markers stay behind
         // until Kiwi is emptied.

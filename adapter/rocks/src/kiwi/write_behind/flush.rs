@@ -69,7 +69,7 @@ impl Worker {
     ) -> Result<Flushed, FlushError> {
         let (began, state) = (Instant::now(), &mut store.worker_state()?);
         let open_below = self.gate.open_below();
-        let cleared = batch.dirty.cleared;
+        let (cleared, keys) = (batch.dirty.cleared, batch.dirty.keys.len());
         if cleared || state.awaits_refill() {
             if open_below.is_some() {
                 return Err(FlushError::Gated);
@@ -121,6 +121,12 @@ impl Worker {
         if !is_held {
             self.control.failures.clear();
         }
+        tracing::debug!(
+            flush = state.sequence,
+            keys,
+            ms = began.elapsed().as_millis(),
+            "changes are flushed to Kiwi"
+        );
         let delay = is_delayed.then(|| FlushDelay::after(began, Instant::now(), name_bytes));
         Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals, delay })
     }

@@ -1,9 +1,11 @@
 //! Taking over an adopted Kiwi in place: no key is removed, so it holds all of its data at every moment.
 //!
-//! While clients still get `LOADING`, the index has what Kiwi has. The worker records that as placements and removes
-//! the expiry times on Kiwi. A refill then writes strings and hash values over themselves, and evicts them.
+//! At the switch, the index has what Kiwi has. The worker takes a snapshot of it, and clients go on while their changes
+//! wait in the dirty log. It records the snapshot as placements, and removes the expiry times on Kiwi. A refill then
+//! writes strings and hash values over themselves, and evicts them.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use adapter_api::keyspace::Kind;
 use adapter_api::{Adapter, RESERVED, failpoint};
@@ -21,16 +23,17 @@ use crate::embedded::offload::flush_batch::{FlushBatch, KeyState};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::worker_state::Refill;
 use crate::kiwi::client::{Request, RequestError};
-use crate::kiwi::compatibility::Capabilities;
 use crate::kiwi::ownership;
 
 impl Worker {
-    /// Takes over the adopted data, unless clients may have changed the index by now: then Kiwi is emptied and
-    /// refilled. May be repeated after any failure.
-    pub(super) fn take_over(&self, capabilities: Capabilities) -> Result<(), FlushError> {
-        let store = self.index.store();
+    /// A snapshot of the adopted data, unless clients may have changed the index by now: then Kiwi is emptied and
+    /// refilled.
+    pub(super) fn snapshot_adopted<'s>(
+        &self,
+        store: &'s Store,
+    ) -> Result<Option<FlushBatch<'s>>, FlushError> {
         if !self.is_fully_loaded() {
-            return Ok(());
+            return Ok(None);
         }
         // A clear logged before the adoption must not be flushed, because it would empty Kiwi.
         if store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
@@ -39,22 +42,24 @@ impl Worker {
         }
         let mut batch = store.take_flush_batch()?;
         store.return_batch(&mut batch);
-        if !self.is_fully_loaded() {
-            return Ok(());
-        }
+        let batch = self.is_fully_loaded().then_some(batch);
+        self.control.is_taking_over.store(true, Ordering::Release);
+        Ok(batch)
+    }
+
+    pub(super) fn take_over(&self, batch: &FlushBatch<'_>) -> Result<(), FlushError> {
+        let store = batch.store();
         store.clear_placements()?;
-        let lists = self.place_keys(&batch)?;
+        let lists = self.place_keys(batch)?;
         failpoint::reached("adoption-placed");
         let mut state = store.worker_state()?;
         self.runtime.block_on(ownership::set(&self.client, &state))?;
         failpoint::reached("adoption-marked");
-        // Saving this state opens the data to clients, which must be able to fetch the elements that are evicted below.
-        self.report_up(capabilities);
         state.refill = Some(Refill { emptied: true, from: Vec::new() });
         state.extra.has_all_values = false;
         store.set_worker_state(&state)?;
         self.runtime.block_on(ownership::clear_adopted(&self.client))?;
-        self.evict_lists(&store, &batch, &lists)
+        self.evict_lists(store, batch, &lists)
     }
 
     /// Whether an adoption has loaded all data, and clients cannot use it yet.
@@ -126,6 +131,7 @@ fn placement_of(state: &KeyState) -> Option<Placement> {
         Kind::Hash | Kind::String => {
             Some(Placement { upto: Some(version_start(version).into_vec()), ..whole })
         }
-        Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => None,
+        Kind::VectorSet => Some(Placement::UNKNOWN),
+        Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => None,
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use adapter_api::Claim;
 use adapter_api::error::StorageError;
 use adapter_api::{Adapter, Backoff};
 use tokio::runtime::Handle;
@@ -24,6 +25,7 @@ use crate::kiwi::client::{Client, RequestError};
 use crate::kiwi::compatibility::{self, Capabilities};
 use crate::kiwi::connection_state::{ConnectionState, LossReport};
 use crate::kiwi::fetcher::Fetcher;
+use crate::kiwi::import::relay::Relay;
 use crate::kiwi::list_locks::ListLocks;
 use crate::kiwi::snapshot_gate::SnapshotGate;
 use crate::kiwi::value_cache::ValueCache;
@@ -52,6 +54,7 @@ pub(crate) struct Worker {
     /// Notified of every commit.
     pub(crate) work: Arc<Notify>,
     pub(crate) control: Arc<Control>,
+    pub(crate) relay: Arc<Relay>,
     pub(crate) gate: SnapshotGate,
     pub(crate) losses: LossReport,
     /// The time after which an unanswered request can no longer take effect on Kiwi.
@@ -86,7 +89,10 @@ impl Worker {
                 }
                 // Kiwi's process is gone, and its requests with it.
                 FlushError::Request(RequestError::NotListening { .. })
-                | FlushError::Check(RequestError::NotListening { .. }) => self.control.pause(None),
+                | FlushError::Check(RequestError::NotListening { .. }) => {
+                    self.control.pause(None);
+                    self.relay.note_exit();
+                }
                 FlushError::Request(failure) if failure.is_unsettled() => {
                     self.control.pause(Some(self.settle_time));
                 }
@@ -112,6 +118,9 @@ impl Worker {
     pub(super) fn report(&self, error: &FlushError) {
         let (next, message) = match error {
             FlushError::Lost(reason) => (ConnectionState::Lost(reason.clone()), "the storage has lost data"),
+            FlushError::Refused(reason) if self.relay.claim() == Claim::Unowned => {
+                (ConnectionState::Refused(reason.clone()), "the storage has data that is not adopted")
+            }
             FlushError::Refused(reason) => {
                 (ConnectionState::Refused(reason.clone()), "the storage must not be used")
             }
@@ -127,7 +136,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn report_up(&self, capabilities: Capabilities) {
+    fn report_up(&self, capabilities: Capabilities) {
         let up = ConnectionState::Up(capabilities);
         if self.connection.send_replace(up.clone()) != up {
             tracing::info!(address = self.client.address(), "the storage is connected");
@@ -140,18 +149,23 @@ impl Worker {
 
     /// Waits for a commit, at most this long. True if there was one.
     fn sleep(&self, time: Duration) -> bool {
-        let notified = self.work.notified();
+        let notified =
+            if self.relay.claim() == Claim::Unowned { &self.relay.worker } else { &*self.work }.notified();
         self.runtime.block_on(async { tokio::time::timeout(time, notified).await }).is_ok()
+    }
+
+    fn connect(&self) -> Result<Capabilities, FlushError> {
+        let store = self.index.store();
+        let adopted = if self.verify_ownership()? { self.snapshot_adopted(&store)? } else { None };
+        let capabilities = self.runtime.block_on(compatibility::probe(&self.client))?;
+        self.report_up(capabilities);
+        adopted.iter().try_for_each(|batch| self.take_over(batch))?;
+        Ok(capabilities)
     }
 
     /// Connects and keeps flushing. Returns when told to stop, or with the error.
     fn connect_and_flush(&self) -> Result<(), FlushError> {
-        let is_adopted = self.verify_ownership()?;
-        let capabilities = self.runtime.block_on(compatibility::probe(&self.client))?;
-        if is_adopted {
-            self.take_over(capabilities)?;
-        }
-        self.report_up(capabilities);
+        let capabilities = self.connect()?;
         let mut session = Session {
             instances: capabilities.instances,
             budget: RewriteBudget::new(Instant::now()),

@@ -31,6 +31,7 @@ use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::snapshot::scan_content;
 use crate::embedded::storage_error;
+use crate::kiwi::DETACHED;
 use crate::kiwi::client::{Request, RequestPacker};
 use crate::kiwi::import::fingerprint;
 use crate::kiwi::snapshot_values::SnapshotValues;
@@ -116,9 +117,8 @@ impl Worker {
 
     /// The permanent error for a detached Kiwi.
     pub(super) fn detached(&self, store: &Store) -> FlushError {
-        let reason = "it was detached; to use this node again, stop it, delete index/ in its data directory, and give it \
-            an empty Kiwi";
-        self.refuse(store, true, reason.to_owned())
+        let reason = format!("{DETACHED}; to use this node again, see docs/kiwi-migration.md");
+        self.refuse(store, true, reason)
     }
 
     fn snapshot_values(&self) -> SnapshotValues {
@@ -172,7 +172,7 @@ impl Worker {
         if !is_equal {
             return Err(format!(
                 "Kiwi's content differs from this node's ({} keys on Kiwi, {} expected); if another client has written \
-                 to Kiwi, run FLUSHALL on Kiwi, wait for the node to refill it, and retry",
+                 to Kiwi, detach another node, or start this Kiwi on a new data-dir and retry once it is refilled",
                 found.keys, inventory.fingerprint.keys
             ));
         }

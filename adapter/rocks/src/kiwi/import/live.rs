@@ -1,0 +1,208 @@
+//! Copies a Kiwi while clients use it through the [relay](super::relay).
+//!
+//! 1. Copy all keys, a page at a time.
+//! 2. [Verify](super::verify) them.
+//! 3. Copy the keys that clients have written meanwhile, until such a round is short.
+//! 4. Hold writes for one more round, and close the relay.
+//!
+//! Pages and rounds never overlap, so the chunks of a key stay in order.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter_api::{Adapter, Claim, ImportError, ImportProgress, LiveSource, Loader, Relayed, failpoint};
+use async_trait::async_trait;
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::named::{Findings, NamedReader, Purpose};
+use super::relay::Notes;
+use super::scan::Scanner;
+use super::{KEYS_AT_ONCE, KiwiImport};
+
+/// With this many noted keys, a round comes before the next page. That bounds their memory.
+const MAX_NOTED: usize = 200_000;
+/// The copy fails after this many rounds that were not a tenth shorter than all before.
+const MAX_STALLED_ROUNDS: u32 = 8;
+const UNSETTLED_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const QUEUED_CHUNKS: usize = 16;
+
+#[async_trait]
+impl LiveSource for KiwiImport {
+    fn claim(&self) -> Claim {
+        self.relay.claim()
+    }
+
+    fn is_relaying(&self) -> bool {
+        self.relay.is_open()
+    }
+
+    fn start_relaying(&self) {
+        self.relay.open();
+    }
+
+    async fn relay(&self, args: Vec<Bytes>) -> Relayed {
+        self.relay.run(&args).await
+    }
+
+    async fn copy(&self, loader: &dyn Loader, max_hold: Duration) -> Result<(), ImportError> {
+        self.client.reset();
+        let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.control.progress));
+        let reader = NamedReader::new(scanner, KEYS_AT_ONCE.min(self.connections));
+        let mut copy = LiveCopy { import: self, loader, reader, notes: self.relay.begin_notes()? };
+        let progress = &self.control.progress;
+        let _running = progress.begin("counting keys");
+        let total = copy.reader.scanner.count(None).await?;
+        let obstacles = copy.reader.scanner.unlistable_vector_sets().await?;
+        if !obstacles.is_empty() {
+            return Err(ImportError::Obstacles(obstacles));
+        }
+        self.request_refill()?;
+        progress.restart("copying", total);
+        copy.all_keys().await?;
+        progress.restart("verifying values", total);
+        copy.verify_values().await?;
+        progress.restart("verifying names", total);
+        copy.verify_names().await?;
+        failpoint::reached("adoption-verified");
+        progress.restart("waiting for the other nodes", 0);
+        // The hand-over flushes again, while clients wait.
+        self.index.flush().await?;
+        loader.wait_for_members().await;
+        copy.converge(max_hold).await
+    }
+
+    fn progress(&self) -> Option<ImportProgress> {
+        self.control.progress.current()
+    }
+}
+
+pub(super) struct LiveCopy<'a> {
+    pub(super) import: &'a KiwiImport,
+    loader: &'a dyn Loader,
+    pub(super) reader: NamedReader,
+    pub(super) notes: Notes<'a>,
+}
+
+impl LiveCopy<'_> {
+    async fn all_keys(&mut self) -> Result<(), ImportError> {
+        let mut cursor = Some(b"0".to_vec());
+        while cursor.is_some() {
+            let keys = self.reader.scanner.next_page(&mut cursor).await?;
+            self.copy(keys).await?;
+            failpoint::reached("adoption-copying");
+            self.limit_notes().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn limit_notes(&mut self) -> Result<(), ImportError> {
+        if self.notes.len() >= MAX_NOTED {
+            self.copy(self.notes.take()?).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy(&mut self, keys: Vec<Bytes>) -> Result<Findings, ImportError> {
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+        let (read, loaded) =
+            tokio::join!(self.reader.read(keys, Purpose::Copy, sender), self.loader.load(chunks));
+        let findings = loaded.and(read)?;
+        match findings.changed.iter().find(|key| !self.notes.covers(key)) {
+            Some(key) => Err(written_directly(key)),
+            None => Ok(findings),
+        }
+    }
+
+    async fn converge(&mut self, max_hold: Duration) -> Result<(), ImportError> {
+        let (mut rounds, progress) = (Rounds::NEW, &self.import.control.progress);
+        loop {
+            let (keys, began) = (self.notes.take()?, Instant::now());
+            let count = keys.len();
+            progress.restart("copying changed keys", count as u64);
+            let slowest = self.copy(keys).await?.slowest;
+            let took = began.elapsed();
+            tracing::debug!(keys = count, ms = took.as_millis(), "changed keys are copied again");
+            if self.notes.is_unsettled() {
+                progress.restart("waiting for a failed write, which Kiwi may still execute", 0);
+                sleep(UNSETTLED_PAUSE).await;
+                continue;
+            }
+            if took < max_hold && self.finish(max_hold).await? {
+                return Ok(());
+            }
+            if !rounds.may_continue_after(took) {
+                return Err(too_busy(count, took, &slowest));
+            }
+        }
+    }
+
+    /// Returns whether the relay is closed. Otherwise writes went on after `max_hold`.
+    async fn finish(&mut self, max_hold: Duration) -> Result<bool, ImportError> {
+        let (relay, deadline) = (&self.import.relay, Instant::now() + max_hold);
+        let Ok(held) = timeout_at(deadline, relay.hold()).await else { return Ok(false) };
+        failpoint::reached("adoption-held");
+        let (keys, is_unsettled) = (self.notes.take()?, self.notes.is_unsettled());
+        let mut copying = pin!(self.copy(keys));
+        let Ok(copied) = timeout_at(deadline, &mut copying).await else {
+            drop(held);
+            return copying.await.map(|_| false);
+        };
+        copied?;
+        if !is_unsettled {
+            relay.close(held);
+        }
+        Ok(!is_unsettled)
+    }
+}
+
+/// Whether the rounds are getting shorter.
+struct Rounds {
+    shortest: Duration,
+    stalled: u32,
+}
+
+impl Rounds {
+    const NEW: Self = Self { shortest: Duration::MAX, stalled: 0 };
+
+    fn may_continue_after(&mut self, took: Duration) -> bool {
+        self.stalled += u32::from(took > self.shortest / 10 * 9);
+        self.shortest = self.shortest.min(took);
+        self.stalled < MAX_STALLED_ROUNDS
+    }
+}
+
+fn too_busy(keys: usize, took: Duration, (key_took, key): &(Duration, Bytes)) -> ImportError {
+    ImportError::NothingToImport(format!(
+        "the keys that clients keep writing cannot be copied within the allowed pause: {keys} keys took {took:.1?}, \
+         and the slowest, '{}', {key_took:.1?}; allow more with `raft-proxy ctl adopt --max-pause {}s`, or write less",
+        key.escape_ascii(),
+        2 * took.as_secs() + 3
+    ))
+}
+
+pub(super) fn written_directly(key: &[u8]) -> ImportError {
+    ImportError::NothingToImport(format!(
+        "key '{}' has changed on Kiwi, but not through a sidecar; shut out the clients that use Kiwi directly, and \
+         run the adoption again",
+        key.escape_ascii()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_go_on_while_they_get_shorter() {
+        let count = |factor: f64| {
+            let mut rounds = Rounds::NEW;
+            (0..50)
+                .take_while(|round| rounds.may_continue_after(Duration::from_secs_f64(factor.powi(*round))))
+                .count()
+        };
+        assert_eq!([0.89, 0.91].map(count), [50, MAX_STALLED_ROUNDS as usize]);
+    }
+}

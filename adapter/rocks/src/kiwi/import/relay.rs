@@ -1,0 +1,305 @@
+//! Runs clients' commands on a Kiwi whose data is not adopted yet, and notes the keys that they write.
+//!
+//! A key is noted after Kiwi's reply. So a read of the key that begins after it was taken from the notes either sees
+//! a write, or the key is noted again.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use adapter_api::{Claim, ImportError, Relayed, Reply};
+use adapter_commands::command::{self, adoption::LOADING};
+use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
+use tokio::sync::{Notify, RwLock, RwLockWriteGuard};
+use tokio::time::timeout;
+
+use crate::embedded::reads::borrow_args;
+use crate::kiwi::client::{Client, Request, RequestError};
+use crate::kiwi::ownership::Ownership;
+
+/// A held write returns to its node after this long, which then knows that this one is alive.
+const HOLD_REPORT: Duration = Duration::from_secs(1);
+/// Parts of the errors after which Kiwi may still execute a request.
+const UNSETTLED_ERRORS: [&str; 3] = ["timeout", "unavailable", "degraded"];
+
+pub(crate) struct Relay {
+    /// A pool of its own, so that clients do not queue behind the copy.
+    client: Client,
+    settle_time: Duration,
+    /// Each write holds this shared until its keys are noted.
+    writes: RwLock<()>,
+    state: Mutex<State>,
+    /// Wakes the write-behind worker while the data is unowned. Commits do not.
+    pub(crate) worker: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    claim: Claim,
+    /// Clients or a copy rely on this Kiwi, so it stays unowned even if its last key is deleted.
+    is_pinned: bool,
+    is_open: bool,
+    /// The number of unanswered writes of each key.
+    in_flight: HashMap<Bytes, usize>,
+    /// `None` unless a copy is running.
+    noted: Option<HashSet<Bytes>>,
+    /// A write without keys, such as `FLUSHALL`, has been sent during this copy.
+    is_flushed: bool,
+    /// The keys of writes with an unknown outcome, and until when those may take effect.
+    unsettled: Option<(HashSet<Bytes>, Instant)>,
+}
+
+/// Keys are noted until this is dropped.
+pub(super) struct Notes<'r>(&'r Relay);
+
+impl Relay {
+    pub(crate) fn new(client: Client, settle_time: Duration, claim: Claim) -> Self {
+        let state = Mutex::new(State { claim, ..State::default() });
+        Self { client, settle_time, writes: RwLock::default(), state, worker: Notify::new() }
+    }
+
+    pub(crate) fn claim(&self) -> Claim {
+        self.state().claim
+    }
+
+    /// Records what the worker has found. Returns what it must act on.
+    pub(in crate::kiwi) fn classify(&self, found: Ownership) -> Ownership {
+        let mut state = self.state();
+        let found = if found == Ownership::Empty && state.is_pinned { Ownership::unmarked() } else { found };
+        if matches!(found, Ownership::Unmarked(_)) {
+            state.claim = Claim::Unowned;
+        } else {
+            (state.claim, state.is_pinned, state.is_open) = (Claim::Claimed, false, false);
+            self.client.reset();
+        }
+        found
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.state().is_open
+    }
+
+    pub(super) fn open(&self) {
+        let mut state = self.state();
+        state.is_open = state.claim == Claim::Unowned;
+    }
+
+    /// Waits for the writes in flight, and holds later ones.
+    pub(super) async fn hold(&self) -> RwLockWriteGuard<'_, ()> {
+        self.writes.write().await
+    }
+
+    /// The held writes, and all later commands, do not run.
+    pub(super) fn close(&self, _held: RwLockWriteGuard<'_, ()>) {
+        self.state().is_open = false;
+    }
+
+    pub(super) fn begin_notes(&self) -> Result<Notes<'_>, ImportError> {
+        let mut state = self.state();
+        if state.claim != Claim::Unowned {
+            return Err(ImportError::NothingToImport("this node's Kiwi has nothing to adopt".to_owned()));
+        }
+        (state.noted, state.is_flushed, state.is_pinned) = (Some(HashSet::new()), false, true);
+        Ok(Notes(self))
+    }
+
+    pub(super) async fn run(self: &Arc<Self>, args: &[Bytes]) -> Relayed {
+        let args = borrow_args(args);
+        let spec = match command::resolve(&args) {
+            Ok(spec) => spec,
+            Err(stop) => return Relayed::Reply(stop.into()),
+        };
+        let request = Request::new(&args);
+        if !spec.handler.may_write() {
+            return self.read(request).await;
+        }
+        let keys = spec.key_indices(&args).into_iter().map(|at| Bytes::copy_from_slice(args[at])).collect();
+        // The keys must be noted even if the caller stops waiting.
+        tokio::spawn(Arc::clone(self).write(request, keys)).await.unwrap_or(Relayed::Unknown)
+    }
+
+    async fn read(&self, request: Request) -> Relayed {
+        if !self.is_open() {
+            return Relayed::NotRun;
+        }
+        let answer = self.client.call(request).await;
+        // After the switch, Kiwi lacks the newest writes.
+        if self.is_open() { self.outcome(answer) } else { Relayed::NotRun }
+    }
+
+    async fn write(self: Arc<Self>, request: Request, keys: Vec<Bytes>) -> Relayed {
+        let Ok(_shared) = timeout(HOLD_REPORT, self.writes.read()).await else { return Relayed::Held };
+        if !self.state().begin_write(&keys) {
+            return Relayed::NotRun;
+        }
+        let outcome = self.outcome(self.client.call(request).await);
+        self.state().end_write(keys, &outcome, Instant::now() + self.settle_time);
+        outcome
+    }
+
+    fn outcome(&self, answer: Result<BytesFrame, RequestError>) -> Relayed {
+        match answer {
+            Ok(frame) => Relayed::Reply(reply_of(frame)),
+            Err(RequestError::Refused { error, .. }) if error.starts_with("ERR unknown command") => {
+                Relayed::Reply(LOADING.into())
+            }
+            Err(RequestError::Refused { error, .. }) => Relayed::Reply(Reply::Error(error.into())),
+            Err(RequestError::NoAnswer { .. }) => {
+                self.client.reset();
+                Relayed::Unknown
+            }
+            Err(RequestError::NotListening { .. }) => {
+                self.note_exit();
+                Relayed::NotRun
+            }
+            Err(RequestError::Connect { .. }) => Relayed::NotRun,
+        }
+    }
+
+    /// Kiwi's process is gone, and its requests and connections with it.
+    pub(crate) fn note_exit(&self) {
+        self.client.reset();
+        self.state().unsettled.iter_mut().for_each(|(_, until)| *until = Instant::now());
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Returns whether the write may be sent.
+    fn begin_write(&mut self, keys: &[Bytes]) -> bool {
+        if self.is_open {
+            self.is_pinned = true;
+            keys.iter().for_each(|key| *self.in_flight.entry(key.clone()).or_default() += 1);
+        }
+        self.is_open
+    }
+
+    fn end_write(&mut self, keys: Vec<Bytes>, outcome: &Relayed, settles_at: Instant) {
+        for key in &keys {
+            if let Some(count @ 2..) = self.in_flight.remove(key) {
+                self.in_flight.insert(key.clone(), count - 1);
+            }
+        }
+        let (has_run, is_unsettled) = match outcome {
+            Relayed::Reply(Reply::Error(text)) => {
+                (false, UNSETTLED_ERRORS.iter().any(|part| text.contains(part)))
+            }
+            Relayed::Reply(_) => (true, false),
+            other => (false, *other == Relayed::Unknown),
+        };
+        self.is_flushed |= keys.is_empty() && (has_run || is_unsettled);
+        if is_unsettled {
+            let earlier =
+                self.unsettled.take().filter(|(_, until)| self.noted.is_some() || *until > Instant::now());
+            let mut all = earlier.map(|(keys, _)| keys).unwrap_or_default();
+            all.extend(keys);
+            self.unsettled = Some((all, settles_at));
+        } else if let Some(noted) = &mut self.noted {
+            // Also after an error, because Kiwi applies some failed commands in part.
+            noted.extend(keys);
+        }
+    }
+}
+
+impl Notes<'_> {
+    pub(super) fn len(&self) -> usize {
+        self.0.state().noted.as_ref().map_or(0, HashSet::len)
+    }
+
+    pub(super) fn add(&self, key: Bytes) {
+        self.0.state().noted.get_or_insert_default().insert(key);
+    }
+
+    /// Whether a later [`Self::take`] returns this key, or fails.
+    pub(super) fn covers(&self, key: &[u8]) -> bool {
+        let state = self.0.state();
+        let mut sets = state.noted.iter().chain(state.unsettled.iter().map(|(keys, _)| keys));
+        state.is_flushed || state.in_flight.contains_key(key) || sets.any(|keys| keys.contains(key))
+    }
+
+    /// Whether some keys are withheld from [`Self::take`], because a write may still change them.
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.0.state().unsettled.is_some()
+    }
+
+    /// The keys to copy again.
+    pub(super) fn take(&self) -> Result<Vec<Bytes>, ImportError> {
+        let mut state = self.0.state();
+        if state.is_flushed {
+            let reason = "a client has flushed the database during the copy; run the adoption again";
+            return Err(ImportError::NothingToImport(reason.to_owned()));
+        }
+        let mut keys = state.noted.replace(HashSet::new()).unwrap_or_default();
+        keys.extend(
+            state
+                .unsettled
+                .take_if(|(_, until)| *until <= Instant::now())
+                .into_iter()
+                .flat_map(|(keys, _)| keys),
+        );
+        Ok(Vec::from_iter(keys))
+    }
+}
+
+impl Drop for Notes<'_> {
+    fn drop(&mut self) {
+        self.0.state().noted = None;
+    }
+}
+
+fn reply_of(frame: BytesFrame) -> Reply {
+    match frame {
+        BytesFrame::SimpleString(text) => Reply::Status(String::from_utf8_lossy(&text).into_owned().into()),
+        BytesFrame::Error(text) => Reply::Error(text.to_string().into()),
+        BytesFrame::Integer(number) => Reply::Integer(number),
+        BytesFrame::BulkString(bytes) => Reply::Bulk(bytes),
+        BytesFrame::Array(items) => Reply::Array(items.into_iter().map(reply_of).collect()),
+        BytesFrame::Null => Reply::Null,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kiwi::client::Target;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    /// It never connects.
+    fn open_relay() -> Relay {
+        let [address, username, password] = Default::default();
+        let client = Client::new(Target { address, username, password, connections: 1, timeout: HOUR });
+        let relay = Relay::new(client, HOUR, Claim::Unowned);
+        relay.open();
+        relay
+    }
+
+    #[tokio::test]
+    async fn a_key_is_covered_from_its_first_write_until_it_is_taken_after_the_last() {
+        let (relay, keys) = (open_relay(), vec![Bytes::from_static(b"k")]);
+        let end = |outcome| relay.state().end_write(keys.clone(), &outcome, Instant::now() + HOUR);
+        assert!((0..2).all(|_| relay.state().begin_write(&keys)));
+        let notes = relay.begin_notes().unwrap();
+        end(Relayed::Reply(Reply::OK));
+        assert!(notes.take().unwrap() == keys && notes.covers(b"k"));
+        end(Relayed::Reply(Reply::error("ERR set command timeout after 30s")));
+        assert!(notes.take().unwrap().is_empty() && notes.covers(b"k") && notes.is_unsettled());
+        relay.note_exit();
+        assert!(notes.take().unwrap() == keys && !notes.covers(b"k") && !notes.is_unsettled());
+        relay.state().end_write(Vec::new(), &Relayed::Reply(Reply::OK), Instant::now());
+        assert!(notes.take().is_err());
+    }
+
+    #[tokio::test]
+    async fn an_empty_kiwi_is_claimed_unless_a_write_was_relayed() {
+        let (unused, used) = (open_relay(), open_relay());
+        assert!(used.state().begin_write(&[]));
+        assert_eq!(used.classify(Ownership::Empty), Ownership::unmarked());
+        assert_eq!(unused.classify(Ownership::Empty), Ownership::Empty);
+        assert!(used.is_open() && !unused.state().begin_write(&[]));
+    }
+}

@@ -1,0 +1,39 @@
+//! A summary of each member's data. Unlike the size of its files, it is about the same on equal replicas.
+
+use std::collections::BTreeMap;
+
+use raft::Handle;
+use raft::status::MemberStatus;
+use raft::types::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::respondent::{Topic, ask_each};
+use crate::local_commands::info::key_count;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Content {
+    pub(crate) keys: u64,
+    /// The logical size, if the storage knows it.
+    pub(crate) bytes: Option<u64>,
+    /// When a comparison last found no difference, since the member's start. Unix milliseconds.
+    pub(crate) equal_ms: Option<u64>,
+}
+
+impl Content {
+    pub(super) async fn of(handle: &Handle) -> Self {
+        Self {
+            keys: key_count(handle).await,
+            bytes: handle.adapter().live_bytes(),
+            equal_ms: handle.proxies().compared_equal_ms(),
+        }
+    }
+
+    /// Of those members that have answered a status request, and are of this release or a later one.
+    pub(crate) async fn of_members(handle: &Handle, members: &[MemberStatus]) -> BTreeMap<NodeId, Self> {
+        let own = handle.status().id;
+        let others = members.iter().filter(|member| member.id != own && member.node.is_some());
+        let mut all = ask_each(handle, others.map(|member| member.id).collect(), Topic::Content).await;
+        all.insert(own, Self::of(handle).await);
+        all
+    }
+}

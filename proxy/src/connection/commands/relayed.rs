@@ -1,0 +1,51 @@
+//! The commands that run on a storage whose data the cluster has not [adopted](crate::cluster::adoption) yet.
+
+use std::time::Instant;
+
+use adapter::command::{Flags, Group as Family, Handler, Spec};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::group::Group;
+use crate::cluster::adoption::relay::{self, Access};
+use crate::connection::Connection;
+use crate::connection::classify::READ;
+use crate::connection::closed::Closed;
+use crate::resp::lookup::Found;
+use crate::session::Session;
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
+    /// Returns whether the command has been answered. Otherwise the cluster runs it.
+    pub(crate) async fn relay(
+        &mut self,
+        group: &mut Group<'_>,
+        found: Found,
+        args: &[&[u8]],
+    ) -> Result<bool, Closed> {
+        let Some(access) = access(&self.caller.session, found.spec) else { return Ok(false) };
+        self.run_group(group).await?;
+        let began = Instant::now();
+        let Some(reply) = relay::answer(&self.caller.shared, access, args).await else { return Ok(false) };
+        self.counts.add(found);
+        self.counts.add_failures(&self.caller, 0, std::slice::from_ref(&reply));
+        self.counts.end_group(&self.caller, began.elapsed());
+        self.caller.show_to_monitors(found.spec, args);
+        // In a transaction, the reply can only be an error.
+        self.refuse(&reply).await.map(|()| true)
+    }
+}
+
+/// `None` if the command does not use the data.
+fn access(session: &Session, spec: &Spec) -> Option<Access> {
+    let is_plain = session.database == 0
+        && session.transaction.is_none()
+        && !session.tracker.remembers(spec)
+        && !spec.flags.has(Flags::BLOCKING)
+        && spec.group != Family::Scripting;
+    match spec.handler {
+        Handler::Front => [READ, "watch", "migrate"].contains(&spec.name).then_some(Access::Unsupported),
+        _ if spec.flags.has(Flags::LOADING) || spec.group == Family::PubSub => None,
+        Handler::Read(_) if is_plain => Some(Access::Read),
+        Handler::Write(_) if is_plain => Some(Access::Write),
+        _ => Some(Access::Unsupported),
+    }
+}
