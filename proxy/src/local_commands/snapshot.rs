@@ -25,6 +25,7 @@ use raft::status::Role;
 use super::cluster::number;
 use super::context::Context;
 use super::{help, nodes};
+use crate::cluster::adoption::local_state;
 use crate::resp::errors::RespError;
 
 /// Runs a subcommand.
@@ -41,6 +42,12 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
             Ok(Reply::count(status.applied))
         }
         ("begin", _) => {
+            // The backup would lack the data.
+            if local_state(handle).await.is_ok_and(|state| state.is_some_and(|state| !state.complete)) {
+                return Err(Stop::text(
+                    "LOADING the data is not adopted yet; run `raft-proxy ctl adopt` first",
+                ));
+            }
             let session = &mut *context.session;
             let accepts_stale =
                 session.has_chosen_consistency && session.consistency == Consistency::Eventual;

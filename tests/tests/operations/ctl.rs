@@ -148,7 +148,7 @@ fn ctl_takes_a_snapshot_and_changes_the_log_level() {
     assert_eq!(shows(port, &["logs-level"]), "info,openraft=warn\n");
     assert_eq!(shows(port, &["logs-level", "warn"]), "the log level is warn\n");
     assert_eq!(json(port, &["logs-level"])["level"], "warn");
-    fails(port, &["logs-level", "loud"], 1, "must be error, warn, info or off");
+    fails(port, &["logs-level", "loud"], 1, "must be error, warn, info, debug or off");
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn levels_change_by_target_while_the_node_runs() {
     assert_eq!(told(&cluster), before + 2);
     let bad = redis::cmd("CONFIG").arg("SET").arg("log.level").arg("loud").query::<()>(&mut connection);
     let error = bad.unwrap_err().to_string();
-    assert!(error.contains("must be error, warn, info or off"), "{error}");
+    assert!(error.contains("must be error, warn, info, debug or off"), "{error}");
 }
 
 #[test]

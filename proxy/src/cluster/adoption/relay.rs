@@ -43,9 +43,13 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
             return Some(error.reply());
         }
         let reason = match route {
-            // The cluster answers `LOADING`, unless this node is merely behind the switch.
             Route::Source(_) if access == Access::Unsupported || !shared.has_version(WITH_LIVE_ADOPTION) => {
-                return None;
+                // This node may merely be behind the switch.
+                let is_current = handle.read_barrier(Consistency::Linearizable, 0).await.is_ok();
+                if is_current && gate.route(handle).await? != route {
+                    continue;
+                }
+                return Some(LOADING.into());
             }
             Route::Source(node) => {
                 match send(shared, node, args).await {

@@ -170,7 +170,7 @@ fn the_acl_file_survives_the_adoption_of_a_kiwis_data() {
     cluster.launch_each();
     let mut admin = connect(&cluster, 0);
     admin.check(&[("RAFT.CLUSTER INIT ADOPT", NO_AUTH), ("AUTH admin pw", "+OK")]);
-    wait_for("the data to be found", || admin.ask("RAFT.STATUS").contains("RAFT.CLUSTER INIT ADOPT"));
+    wait_for("the data to be found", || admin.ask("RAFT.STATUS").contains("not adopted yet"));
     let adopted = admin.ask("RAFT.CLUSTER INIT ADOPT");
     assert!(adopted.starts_with("+OK"), "{adopted}");
     log_in(&cluster, 0, "admin pw").check(&[("GET old", "\"1\"")]);

@@ -37,7 +37,7 @@ fn prepare(engines: &[Engine]) -> Cluster {
 }
 
 fn error(cluster: &Cluster, node: usize, command: &str) -> String {
-    text_of(&ask::<()>(&mut cluster.connect(node), command).unwrap_err())
+    text_of(&ask::<()>(&mut cluster.connect(node), command).expect_err(command))
 }
 
 /// Any reply but an error must be the counter's.
@@ -57,7 +57,14 @@ fn a_kiwi_is_served_adopted_under_load_and_given_back() {
         wait_for_counter(&cluster, 2, 41);
         let (ports, mut client) = (cluster.ports(), cluster.connect(1));
         assert_eq!(ask(&mut client, "INCR counter"), Ok(42));
-        for command in ["DBSIZE", "XADD stream * a b", "EVAL return 0", "BLPOP list 1", "SWAPDB 0 1"] {
+        for command in [
+            "DBSIZE",
+            "XADD stream * a b",
+            "EVAL return 0",
+            "BLPOP list 1",
+            "SWAPDB 0 1",
+            "RAFT.SNAPSHOT BEGIN",
+        ] {
             assert_has(error(&cluster, 1, command), "LOADING");
         }
         assert_has(ask(&mut client, "INFO persistence").unwrap(), "\nloading:0");

@@ -9,6 +9,7 @@ use crate::embedded::offload::value_ref::Value;
 use crate::embedded::tests::commit;
 use crate::kiwi::client::Target;
 use crate::kiwi::compatibility::Capabilities;
+use crate::kiwi::import::relay::Relay;
 use crate::kiwi::write_behind::{InlineLimits, Worker};
 
 /// Replaces the key `k` with an evicted string.
@@ -58,6 +59,11 @@ fn unconnected_worker(dir: &std::path::Path) -> Worker {
     let (connection, state) = watch::channel(ConnectionState::Up(Capabilities { instances: 1 }));
     let (cache, lists) = (Arc::new(ValueCache::new(0)), Arc::<ListLocks>::default());
     Worker {
+        relay: Arc::new(Relay::new(
+            Client::unwatched(Target::of(&conf::Storage::default())),
+            Duration::ZERO,
+            adapter_api::Claim::Claimed,
+        )),
         fetcher: Fetcher::new(client.clone(), index.clone(), state, cache.clone(), lists.clone(), false),
         client,
         index,
