@@ -63,7 +63,7 @@ pub use engine_stats::EngineStats;
 pub use error::{Stop, StorageError};
 pub use import_source::{ImportError, ImportSource, ImportSurvey, Op};
 pub use keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Lookups};
-pub use live_source::{Claim, ImportProgress, LiveSource, Loader, Relayed};
+pub use live_source::{Claim, DETACHED, ImportProgress, LiveSource, Loader, Relayed};
 pub use open_error::OpenError;
 pub use position::{Applied, Position};
 pub use reply::Reply;

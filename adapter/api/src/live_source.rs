@@ -9,6 +9,9 @@ use tokio::sync::mpsc;
 
 use crate::{ImportError, Op, Reply};
 
+/// Part of the health of a storage that has been given back to its user.
+pub const DETACHED: &str = "it was detached";
+
 /// An [`ImportSource`](crate::ImportSource) that can run client commands on the data that it has.
 #[async_trait]
 pub trait LiveSource: Send + Sync {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Arg, ArgMatches, Command};
 use conf::options::{ConfigOption, OPTIONS};
 use conf::origin::Origin;
-use conf::{ClusterConfig, Loaded, StorageKind};
+use conf::{ClusterConfig, Loaded};
 
 use super::failure::Failure;
 use crate::config::sources::Sources;
@@ -56,8 +56,9 @@ pub(super) fn is_missing(args: &ArgMatches, loaded: &Loaded) -> bool {
 
 /// The storage, for operators.
 pub(super) fn storage(config: &ClusterConfig) -> String {
-    match config.storage.kind {
-        StorageKind::Kiwi => format!("kiwi at {}", config.storage.address),
-        other => other.name().to_owned(),
+    let name = config.storage.kind.name();
+    match adapter::location(config) {
+        adapter::Location::External => format!("{name} at {}", config.storage.address),
+        _ => name.to_owned(),
     }
 }

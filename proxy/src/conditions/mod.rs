@@ -142,7 +142,7 @@ async fn of_detaching(shared: &Shared, members: &[MemberStatus]) -> Option<Condi
         return follow::read(storage).await.ok()?.is_none().then(|| kind::READ_ONLY.with(closed));
     }
     let mut nodes = members.iter().flat_map(|member| &member.node);
-    let id = nodes.find(|node| node.storage.detail.contains(adapter::kiwi::DETACHED))?.id;
+    let id = nodes.find(|node| node.storage.detail.contains(adapter::DETACHED))?.id;
     Some(kind::DETACHED.with(format!(
         "the cluster accepts writes, which the detached Kiwi of node {id} lacks; `raft-proxy ctl read-only on` stops them"
     )))

@@ -348,7 +348,7 @@ mod tests {
             (
                 "log.level",
                 "loud",
-                "must be error, warn, info or off, also by target as in info,openraft=warn",
+                "must be error, warn, info, debug or off, also by target as in info,openraft=warn",
             ),
         ] {
             let refused = set(&reloader, &[("raft.keep_entries", "6"), (name, text)]).unwrap_err();

@@ -440,6 +440,7 @@ fn wrapper_commands_emit_the_events_of_their_inner_commands() {
         "raft.acl",
         "raft.as",
         "raft.source",
+        "raft.readonly",
         "raft.watch",
         "raft.cache_script",
     ];

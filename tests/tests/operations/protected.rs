@@ -144,7 +144,9 @@ fn check_and_serve_warn_about_wildcard_addresses_without_a_password() {
     let open = text(&run(&[&["check", "--listen-protected-mode", "false"], &everywhere[..]].concat()));
     assert!(open.contains("anybody who reaches listen.resp (0.0.0.0:0) and listen.http"), "{open}");
     let mut safe = Command::new(binary());
-    safe.arg("check").args(everywhere).env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
+    safe.args(["check", "--node-data-dir", "unused"])
+        .args(everywhere)
+        .env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
     let safe = text(&safe.env("RAFT_PROXY_LISTEN_PASSWORD", "pw").output().unwrap());
     assert!(safe.starts_with("The configuration is good"), "{safe}");
     let dir = tempfile::tempdir().unwrap();

@@ -57,6 +57,3 @@ pub type LoneData = Box<dyn adapter_api::ImportSource>;
 // Paths of earlier releases.
 #[doc(hidden)]
 pub use adapter_api::ImportError as LoneError;
-
-/// Part of the health of a storage that has been given back to its user.
-pub const DETACHED: &str = "it was detached";

@@ -39,6 +39,8 @@ const VERBS: &[(&str, &str)] = &[
     ("replace 9 8 127.0.0.1:1", "RAFT.NODE REPLACE"),
     ("promote 9", "RAFT.NODE PROMOTE"),
     ("demote 9", "RAFT.NODE DEMOTE"),
+    ("adopt --abort", "RAFT.CLUSTER INIT"),
+    ("read-only off", "RAFT.CLUSTER READONLY"),
     ("compact", "RAFT.NODE COMPACT"),
     ("detach", "RAFT.NODE DETACH"),
     ("void 999999", "RAFT.NODE VOID"),

@@ -26,7 +26,7 @@ fn a_kiwi_that_holds_the_empty_key_is_not_considered_empty() {
         cluster.launch_all();
         wait_for("a verdict", || cluster.backend(0, "state") != "down");
         assert_eq!(cluster.backend(0, "state"), "refused");
-        let () = ask(&mut cluster.connect(0), "FLUSHALL").unwrap();
+        assert_eq!(ask::<()>(&mut cluster.connect(0), "FLUSHALL").unwrap_err().code(), Some("LOADING"));
         cluster.stop(0);
         let keys: BTreeSet<String> = ask(&mut kiwi, "KEYS *").unwrap();
         assert_eq!(keys, ["", "other", "precious"].map(str::to_owned).into());

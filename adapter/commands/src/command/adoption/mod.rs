@@ -185,10 +185,10 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
         Some(state) if state.complete => return Err(COMPLETE),
         // An earlier attempt of the same node.
         Some(_) => discard(keyspace)?,
-        None if keyspace.cluster_version() >= WITH_LIVE_ADOPTION => {
-            if keyspace.database_sizes()?.iter().any(|size| size.database < MAX_DATABASES) {
-                return Err(Stop::say(format!("ERR {HAS_DATA}")));
-            }
+        None if keyspace.cluster_version() >= WITH_LIVE_ADOPTION
+            && keyspace.database_sizes()?.iter().any(|size| size.database < MAX_DATABASES) =>
+        {
+            return Err(Stop::say(format!("ERR {HAS_DATA}")));
         }
         None if keyspace.key_count()? > 0 => return Err(NOT_EMPTY),
         None => {}

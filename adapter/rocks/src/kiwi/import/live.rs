@@ -100,7 +100,7 @@ impl LiveCopy<'_> {
 
     pub(super) async fn limit_notes(&mut self) -> Result<(), ImportError> {
         if self.notes.len() >= MAX_NOTED {
-            self.copy(self.notes.take()?).await?;
+            self.copy(self.notes.take()).await?;
         }
         Ok(())
     }
@@ -119,7 +119,7 @@ impl LiveCopy<'_> {
     async fn converge(&mut self, max_hold: Duration) -> Result<(), ImportError> {
         let (mut rounds, progress) = (Rounds::NEW, &self.import.control.progress);
         loop {
-            let (keys, began) = (self.notes.take()?, Instant::now());
+            let (keys, began) = (self.notes.take(), Instant::now());
             let count = keys.len();
             progress.restart("copying changed keys", count as u64);
             let slowest = self.copy(keys).await?.slowest;
@@ -144,7 +144,7 @@ impl LiveCopy<'_> {
         let (relay, deadline) = (&self.import.relay, Instant::now() + max_hold);
         let Ok(held) = timeout_at(deadline, relay.hold()).await else { return Ok(false) };
         failpoint::reached("adoption-held");
-        let (keys, is_unsettled) = (self.notes.take()?, self.notes.is_unsettled());
+        let (keys, is_unsettled) = (self.notes.take(), self.notes.is_unsettled());
         let mut copying = pin!(self.copy(keys));
         let Ok(copied) = timeout_at(deadline, &mut copying).await else {
             drop(held);

@@ -44,8 +44,6 @@ struct State {
     in_flight: HashMap<Bytes, usize>,
     /// `None` unless a copy is running.
     noted: Option<HashSet<Bytes>>,
-    /// A write without keys, such as `FLUSHALL`, has been sent during this copy.
-    is_flushed: bool,
     /// The keys of writes with an unknown outcome, and until when those may take effect.
     unsettled: Option<(HashSet<Bytes>, Instant)>,
 }
@@ -100,7 +98,7 @@ impl Relay {
         if state.claim != Claim::Unowned {
             return Err(ImportError::NothingToImport("this node's Kiwi has nothing to adopt".to_owned()));
         }
-        (state.noted, state.is_flushed, state.is_pinned) = (Some(HashSet::new()), false, true);
+        (state.noted, state.is_pinned) = (Some(HashSet::new()), true);
         Ok(Notes(self))
     }
 
@@ -114,7 +112,12 @@ impl Relay {
         if !spec.handler.may_write() {
             return self.read(request).await;
         }
-        let keys = spec.key_indices(&args).into_iter().map(|at| Bytes::copy_from_slice(args[at])).collect();
+        let keys: Vec<_> =
+            spec.key_indices(&args).into_iter().map(|at| Bytes::copy_from_slice(args[at])).collect();
+        // `FLUSHALL` may be meant for the empty cluster, and would delete the only copy.
+        if keys.is_empty() {
+            return Relayed::Reply(LOADING.into());
+        }
         // The keys must be noted even if the caller stops waiting.
         tokio::spawn(Arc::clone(self).write(request, keys)).await.unwrap_or(Relayed::Unknown)
     }
@@ -184,14 +187,10 @@ impl State {
                 self.in_flight.insert(key.clone(), count - 1);
             }
         }
-        let (has_run, is_unsettled) = match outcome {
-            Relayed::Reply(Reply::Error(text)) => {
-                (false, UNSETTLED_ERRORS.iter().any(|part| text.contains(part)))
-            }
-            Relayed::Reply(_) => (true, false),
-            other => (false, *other == Relayed::Unknown),
+        let is_unsettled = match outcome {
+            Relayed::Reply(Reply::Error(text)) => UNSETTLED_ERRORS.iter().any(|part| text.contains(part)),
+            other => *other == Relayed::Unknown,
         };
-        self.is_flushed |= keys.is_empty() && (has_run || is_unsettled);
         if is_unsettled {
             let earlier =
                 self.unsettled.take().filter(|(_, until)| self.noted.is_some() || *until > Instant::now());
@@ -214,11 +213,11 @@ impl Notes<'_> {
         self.0.state().noted.get_or_insert_default().insert(key);
     }
 
-    /// Whether a later [`Self::take`] returns this key, or fails.
+    /// Whether a later [`Self::take`] returns this key.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         let state = self.0.state();
         let mut sets = state.noted.iter().chain(state.unsettled.iter().map(|(keys, _)| keys));
-        state.is_flushed || state.in_flight.contains_key(key) || sets.any(|keys| keys.contains(key))
+        state.in_flight.contains_key(key) || sets.any(|keys| keys.contains(key))
     }
 
     /// Whether some keys are withheld from [`Self::take`], because a write may still change them.
@@ -227,12 +226,8 @@ impl Notes<'_> {
     }
 
     /// The keys to copy again.
-    pub(super) fn take(&self) -> Result<Vec<Bytes>, ImportError> {
+    pub(super) fn take(&self) -> Vec<Bytes> {
         let mut state = self.0.state();
-        if state.is_flushed {
-            let reason = "a client has flushed the database during the copy; run the adoption again";
-            return Err(ImportError::NothingToImport(reason.to_owned()));
-        }
         let mut keys = state.noted.replace(HashSet::new()).unwrap_or_default();
         keys.extend(
             state
@@ -241,7 +236,7 @@ impl Notes<'_> {
                 .into_iter()
                 .flat_map(|(keys, _)| keys),
         );
-        Ok(Vec::from_iter(keys))
+        Vec::from_iter(keys)
     }
 }
 
@@ -285,13 +280,11 @@ mod tests {
         assert!((0..2).all(|_| relay.state().begin_write(&keys)));
         let notes = relay.begin_notes().unwrap();
         end(Relayed::Reply(Reply::OK));
-        assert!(notes.take().unwrap() == keys && notes.covers(b"k"));
+        assert!(notes.take() == keys && notes.covers(b"k"));
         end(Relayed::Reply(Reply::error("ERR set command timeout after 30s")));
-        assert!(notes.take().unwrap().is_empty() && notes.covers(b"k") && notes.is_unsettled());
+        assert!(notes.take().is_empty() && notes.covers(b"k") && notes.is_unsettled());
         relay.note_exit();
-        assert!(notes.take().unwrap() == keys && !notes.covers(b"k") && !notes.is_unsettled());
-        relay.state().end_write(Vec::new(), &Relayed::Reply(Reply::OK), Instant::now());
-        assert!(notes.take().is_err());
+        assert!(notes.take() == keys && !notes.covers(b"k") && !notes.is_unsettled());
     }
 
     #[tokio::test]

@@ -150,7 +150,7 @@ impl Worker {
     /// Waits for a commit, at most this long. True if there was one.
     fn sleep(&self, time: Duration) -> bool {
         let notified =
-            if self.relay.claim() == Claim::Unowned { &self.relay.worker } else { &*self.work }.notified();
+            if self.relay.claim() == Claim::Unowned { &self.relay.worker } else { &self.work }.notified();
         self.runtime.block_on(async { tokio::time::timeout(time, notified).await }).is_ok()
     }
 

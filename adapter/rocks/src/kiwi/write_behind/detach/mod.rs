@@ -12,6 +12,7 @@ mod vectors;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use adapter_api::DETACHED;
 use adapter_api::Keyspace;
 use adapter_api::clock::unix_ms;
 use adapter_api::error::StorageError;
@@ -31,7 +32,6 @@ use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::snapshot::scan_content;
 use crate::embedded::storage_error;
-use crate::kiwi::DETACHED;
 use crate::kiwi::client::{Request, RequestPacker};
 use crate::kiwi::import::fingerprint;
 use crate::kiwi::snapshot_values::SnapshotValues;
