@@ -30,7 +30,7 @@ fn assert_has(text: String, part: &str) {
 
 /// Nodes that have not started. The first one's Kiwi has a counter.
 fn prepare(engines: &[Engine]) -> Cluster {
-    let mut cluster = Cluster::prepare(engines, &[("raft.request_timeout", "3s")]);
+    let mut cluster = Cluster::prepare(engines, &[]);
     cluster.kiwi_mut(0).launch();
     ask::<()>(&mut cluster.kiwi(0).connect(), "SET counter 41").unwrap();
     cluster
