@@ -11,27 +11,20 @@ use super::worker::Worker;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::missing::RemoteCursor;
 
-/// This work takes as long as the flush before it, up to this time, so that it keeps pace with any load.
-const MAX_TURN: Duration = Duration::from_millis(250);
-
 /// The progress of the work.
 pub(super) struct Archiving {
     /// The generation that `cursor` belongs to.
     store: Weak<Store>,
     cursor: RemoteCursor,
-    paused_at: Instant,
+    /// The next turn takes as long as the flush before it, so that the work keeps pace with any load.
+    pub(super) turn: Duration,
     /// The last fetch has failed, and that was logged.
     is_failing: bool,
 }
 
 impl Archiving {
     pub(super) fn new() -> Self {
-        Self {
-            store: Weak::new(),
-            cursor: RemoteCursor::default(),
-            paused_at: Instant::now(),
-            is_failing: false,
-        }
+        Self { store: Weak::new(), cursor: RemoteCursor::default(), turn: Duration::ZERO, is_failing: false }
     }
 }
 
@@ -51,15 +44,14 @@ impl Worker {
         if !work.store.ptr_eq(&Arc::downgrade(store)) {
             (work.store, work.cursor) = (Arc::downgrade(store), RemoteCursor::default());
         }
-        let until = Instant::now() + work.paused_at.elapsed().min(MAX_TURN);
+        let until = Instant::now() + std::mem::take(&mut work.turn);
         loop {
             let goes_on = if store.archive.is_complete() {
                 self.index.prune_archive(store)?
             } else {
                 self.fill_archive(store, work)?
             };
-            work.paused_at = Instant::now();
-            if !goes_on || work.paused_at >= until {
+            if !goes_on || Instant::now() >= until || self.is_draining() || self.is_stopping() {
                 return Ok(goes_on);
             }
         }

@@ -143,7 +143,12 @@ impl Worker {
         }
     }
 
-    fn is_stopping(&self) -> bool {
+    /// Whether a detach or a shutdown waits for the pending changes.
+    pub(super) fn is_draining(&self) -> bool {
+        self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire)
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
         self.control.stopping.load(Ordering::Acquire)
     }
 
@@ -193,8 +198,7 @@ impl Worker {
             if let Some(pass) = restoring.take() {
                 restoring = self.restore_some(&store, pass)?;
             }
-            session.budget.is_unlimited =
-                self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire);
+            session.budget.is_unlimited = self.is_draining();
             let is_archiving =
                 !session.budget.is_unlimited && self.maintain_archive(&store, &mut archiving)?;
             let longest_wait = if restoring.is_some() || is_archiving { Duration::ZERO } else { IDLE_CHECK };
@@ -210,9 +214,11 @@ impl Worker {
             }
             if gated_at.is_some() && gated_at == self.gate.open_below() {
                 // New commits do not open the gate.
+                archiving.turn = GATE_CHECK;
                 std::thread::sleep(GATE_CHECK);
             } else if store.has_dirty() || store.worker_state()?.refill.is_some() {
                 gated_at = self.gate.open_below();
+                let began = Instant::now();
                 match self.flush(&store, &mut session) {
                     Err(FlushError::Gated) => {}
                     Err(FlushError::Conflicts(keys)) => {
@@ -223,6 +229,7 @@ impl Worker {
                     }
                     flushed => {
                         let flushed = flushed?;
+                        archiving.turn = began.elapsed();
                         self.follow_up(&store, &flushed, longest_wait)?;
                         (gated_at, delay) = (None, flushed.delay);
                     }

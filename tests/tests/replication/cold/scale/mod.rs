@@ -99,6 +99,9 @@ fn load(cluster: &Cluster, keys: u64) {
             scope.spawn(move || workload::create(&mut connection, (first..keys).step_by(LOADERS as usize)));
         }
     });
+    for node in (0..3).filter(|node| cluster.nodes[*node].engine.is_kiwi()) {
+        assert_eq!(cluster.backend(node, "snapshots"), "incremental", "the archive keeps pace with the load");
+    }
     settle(cluster);
 }
 
@@ -107,7 +110,6 @@ fn settle(cluster: &Cluster) {
         catch_up(cluster, node);
         if cluster.nodes[node].engine.is_kiwi() {
             wait_long(cluster, "the flushes to Kiwi", || cluster.backend(node, "pending_changes") == "0");
-            wait_long(cluster, "the archive", || cluster.backend(node, "snapshots") == "incremental");
         }
     }
 }
