@@ -130,9 +130,11 @@ impl Blocked {
         self.waiters.get(id).filter(|_| !self.wind_down.has_begun())
     }
 
-    /// The number of clients blocked on this node.
+    /// The number of clients blocked on this node. On the leader, a later push finds each of them in the queue.
     pub(crate) fn len(&self) -> usize {
-        self.waiters.len()
+        let count = self.waiters.len();
+        self.inform_queue(false);
+        count
     }
 
     /// The number of blocked clients that have a timeout.
