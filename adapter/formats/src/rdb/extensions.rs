@@ -13,7 +13,7 @@ use adapter_commands::command::number::format_u64;
 use bytes::Bytes;
 
 use super::output::word;
-use super::{Commands, Failure, State};
+use super::{Commands, Failure, State, dragonfly};
 
 /// KeyDB's scheduled script.
 const CRON: u8 = 64;
@@ -44,12 +44,14 @@ impl<R: Read> Commands<R> {
     pub(super) fn is_extension(&self, kind: u8) -> bool {
         matches!(kind, types::MODULE | types::MODULE_EARLY | CRON)
             || kind == types::ARRAY && self.dialect.is_redis_8()
+            || dragonfly::TYPES.contains(&kind) && self.version == dragonfly::VERSION
     }
 
     pub(super) fn start_extension(&mut self, kind: u8) -> Result<(), Failure> {
         match kind {
             types::ARRAY => return self.skip("is an array".to_owned(), skip_array),
             CRON => return self.skip("is a cron job of KeyDB".to_owned(), skip_cron),
+            _ if dragonfly::TYPES.contains(&kind) => return self.start_dragonfly_value(kind),
             _ => {}
         }
         let module = ModuleType::read(&mut self.input)?;
@@ -58,7 +60,10 @@ impl<R: Read> Commands<R> {
             // Its fields have no tags.
             types::MODULE_EARLY => Err(self.unsupported_key(&reason())),
             _ if module.is_vector_set() => self.start_vector_set(),
-            _ if module.is_json() => self.read_document(&module),
+            _ if module.is_json() => {
+                let document = json::decode(&module, &json::read(&module, &mut self.input)?);
+                self.add_document(document.map(|text| text.into_bytes().into()))
+            }
             _ => match bloom::Decoder::open(&module, &mut self.input)? {
                 Some(decoder) => {
                     self.state = State::Bloom(Box::new(decoder));
@@ -75,12 +80,12 @@ impl<R: Read> Commands<R> {
         self.skip("is a Bloom filter of more than 512 MiB".to_owned(), |_| Ok(()))
     }
 
-    fn read_document(&mut self, module: &ModuleType) -> Result<(), Failure> {
-        let text = match json::decode(module, &json::read(module, &mut self.input)?) {
+    pub(super) fn add_document(&mut self, document: Outcome<Bytes>) -> Result<(), Failure> {
+        let text = match document {
             Err(Stop::Error(reason)) => {
                 return self.skip(format!("is an invalid or oversized JSON document ({reason})"), |_| Ok(()));
             }
-            text => text?.into_bytes().into(),
+            text => text?,
         };
         self.output.push_on_key("JSON.SET", [word("$"), text]);
         self.end_value();
@@ -101,7 +106,11 @@ impl<R: Read> Commands<R> {
     }
 
     /// Reads the rest of an unsupported value, or fails.
-    fn skip(&mut self, reason: String, rest: fn(&mut super::Input<R>) -> Outcome<()>) -> Result<(), Failure> {
+    pub(super) fn skip(
+        &mut self,
+        reason: String,
+        rest: fn(&mut super::Input<R>) -> Outcome<()>,
+    ) -> Result<(), Failure> {
         let Some(skipped) = &mut self.skipped else { return Err(self.unsupported_key(&reason)) };
         skipped.push(SkippedKey { database: self.output.database, key: self.output.key.clone(), reason });
         rest(&mut self.input)?;
@@ -120,12 +129,13 @@ impl<R: Read> Commands<R> {
             }
             "SADD" if time <= unix_ms() => self.output.push_on_key("SREM", [member]),
             "ZADD" if time <= unix_ms() => self.output.push_on_key("ZREM", [member]),
-            _ => self.ignore(format!(
-                "the expiry times of members of {}, which will not expire",
-                self.current_key()
-            )),
+            _ => self.ignore_member_expiry(),
         }
         Ok(())
+    }
+
+    pub(super) fn ignore_member_expiry(&mut self) {
+        self.ignore(format!("the expiry times of members of {}, which will not expire", self.current_key()));
     }
 }
 

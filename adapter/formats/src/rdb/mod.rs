@@ -5,6 +5,7 @@
 //! record := opcode | operands, or type | key | value
 //! ```
 
+mod dragonfly;
 mod error;
 mod extensions;
 mod input;
@@ -69,6 +70,11 @@ enum State {
     Stream(Box<StreamDecoder>),
     VectorSet(vector_set::Decoder),
     Bloom(Box<bloom::Decoder>),
+    /// The rest of a hash or a set of Dragonfly whose members can expire.
+    Timed {
+        is_hash: bool,
+        left: u64,
+    },
     Ended,
 }
 
@@ -201,6 +207,11 @@ impl<R: Read> Commands<R> {
                 false if decoder.is_too_large() => return self.skip_large_filter(),
                 has_more => has_more,
             },
+            State::Timed { left: 0, .. } => false,
+            &mut State::Timed { is_hash, ref mut left } => {
+                *left -= 1;
+                self.read_timed_member(is_hash).map(|()| true)?
+            }
             State::Ended => return Ok(()),
         };
         if !has_more {
@@ -255,6 +266,7 @@ impl<R: Read> Commands<R> {
             }
             IDLE | RAM_IDLE => self.skip_numbers(1)?,
             template::OPCODE if self.dialect == Dialect::Redis810 => self.templates.define(input)?,
+            dragonfly::KEY_FLAGS if self.version == dragonfly::VERSION => self.skip_key_flags()?,
             FREQUENCY => input.byte().map(drop)?,
             AUX => self.read_aux()?,
             RESIZE => self.skip_numbers(2)?,
@@ -274,9 +286,10 @@ impl<R: Read> Commands<R> {
             END => self.end()?,
             kind if !self.dialect.has_type(kind) && !self.is_extension(kind) => {
                 let (position, place) = (self.input.position - 1, self.place());
+                let hint = if self.aux("df-ver").is_some() { "; on Dragonfly, use SAVE RDB" } else { "" };
                 return Err(unsupported(format!(
                     "the RDB data has the unknown type or opcode {kind} at byte {position}, {place}: it is corrupt, or from \
-                     an unsupported server"
+                     an unsupported server{hint}"
                 )));
             }
             kind => {

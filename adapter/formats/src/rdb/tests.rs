@@ -109,3 +109,40 @@ fn a_quoted_key_is_truncated_above_the_limit() {
         assert_eq!((text.matches('k').count(), text.ends_with("...")), (len.min(SHOWN_KEY), len > SHOWN_KEY));
     }
 }
+
+#[test]
+fn the_types_of_dragonfly_are_loaded_or_skipped() {
+    let records: &[&[u8]] = &[
+        b"\xdc\x03\0\0\0\x07\0\0\0\x1e\x01j\x07{\"a\":1}",
+        b"\x1f\x01h\x02\x01f\x01v\xc0\xff\x01g\x01w\xc0\x05",
+        b"\x20\x01s\x03\x01a\xc0\xff\x01b\xc0\x05\x01c\x0a4000000000",
+        b"\x21\x011\x00doubles-doubles-\0\x01\x09\x01\x07\x02ab",
+        b"\x22\x012\x00doubles-doubles-\0\x01\x09\x01\x07\x03\x02ab\x01c",
+        b"\x23\x013\x02\x01\x09counter1counter2",
+        b"\x24\x014\0\x01\x01\x01a-double\x01\x01x\x05\x04abcd",
+        b"\x25\x015\x02\x14\x01\x01\0\0\x01\x02\x02ab",
+        b"\xdc\x01\0\0\0\0\x01k\x01v",
+    ];
+    let saved = [b"REDIS0009", &records.concat()[..], &[END], &[0; 8]].concat();
+    let mut commands = Commands::new(&saved[..]).skipping_unsupported();
+    let lines: Vec<_> =
+        commands.by_ref().map(|command| String::from_utf8(command.unwrap().1.join(&b' ')).unwrap()).collect();
+    assert_eq!(
+        lines,
+        [
+            r#"JSON.SET j $ {"a":1}"#,
+            "HSET h f v g w",
+            "HPEXPIREAT h 1675209605000 FIELDS 1 g",
+            "SADD s a c",
+            "SET k v"
+        ]
+    );
+    assert!(commands.take_skipped().iter().map(|skipped| &skipped.key).eq(["1", "2", "3", "4", "5"].iter()));
+    assert_eq!(commands.ignored().len(), 2);
+    let error = |file: &[u8]| Commands::new(file).find_map(Result::err).unwrap().to_string();
+    assert!(error(&saved).contains("is a Bloom filter of Dragonfly"));
+    assert!(error(&file(records[1])).contains("unknown type or opcode 31"));
+    assert!(
+        (0..saved.len()).all(|len| Commands::new(&saved[..len]).skipping_unsupported().any(|it| it.is_err()))
+    );
+}

@@ -28,6 +28,11 @@ pub fn decode(module: &ModuleType, stored: &[u8]) -> Outcome<Text> {
     if module.encoding == CBOR { Text::from_cbor(stored) } else { Text::parse(stored) }
 }
 
+/// The document in a value that is stored as plain text.
+pub fn parse(text: &[u8]) -> Outcome<Text> {
+    Text::parse(text)
+}
+
 /// The document of a `RESTORE` payload; none if that has another type.
 pub(in super::super) fn open(body: &[u8], dialect: Dialect, cluster_version: u16) -> Outcome<Option<Text>> {
     // The dialect of cluster version 4 has no modules.
