@@ -132,3 +132,13 @@ pub const WITH_VALUE_ARCHIVE: u16 = 7;
 pub const WITH_LIVE_ADOPTION: u16 = 7;
 /// `RAFT.CLUSTER READONLY`.
 pub const WITH_READ_ONLY: u16 = 7;
+/// A scan cursor survives Lua's conversion of a number to a string.
+pub const WITH_LUA_CURSORS: u16 = 7;
+/// `VSIM … FILTER` parses only the attributes that it names.
+pub const WITH_LAZY_ATTRIBUTES: u16 = 7;
+/// Approximate trimming of a stream depends on the size of its entries.
+pub const WITH_SIZED_TRIMMING: u16 = 7;
+/// `SPOP` takes several members from each seek.
+pub const WITH_CLUSTERED_POPS: u16 = 7;
+/// `RAFT.FOLLOW REPLACE`.
+pub const WITH_KEY_REPLACEMENT: u16 = 7;

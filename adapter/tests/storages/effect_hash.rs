@@ -65,3 +65,19 @@ async fn a_copy_in_bulk_has_the_hash_of_one_by_elements() {
     let calls = || batch(&["COPY k copy", "LPUSH copy more"]);
     assert_eq!(apply(&embedded, calls()).await, after(&fill, calls()).await);
 }
+
+/// Earlier releases remove these members one by one, and compare their hashes with this one's.
+#[tokio::test]
+async fn a_removal_in_bulk_has_the_hash_of_one_by_members() {
+    for (fill, bulk, single) in [
+        ("ZADD k 1 a 2 b 3 c", "ZREMRANGEBYRANK k 0 1", &["ZREM k a b"][..]),
+        ("ZADD k 1 a 2 b 3 c", "ZPOPMAX k 2", &["ZREM k c b"]),
+        ("SADD k a b", "SPOP k 1", &["SREM k a", "SREM k b"]),
+    ] {
+        let mut hashes = Vec::new();
+        for line in single {
+            hashes.push(after(fill, batch(&[line])).await.hash);
+        }
+        assert!(hashes.contains(&after(fill, batch(&[bulk])).await.hash), "{bulk}");
+    }
+}

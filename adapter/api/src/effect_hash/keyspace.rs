@@ -134,6 +134,22 @@ impl<K: KeyspaceMut> KeyspaceMut for Hashed<'_, K> {
         self.records_save(key, Kind::Stream, len)
     }
 
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        self.inner.set_remove_all(key, members)?;
+        let (database, hash) = (self.inner.selected(), &mut self.inner.gathered().hash);
+        members.iter().for_each(|member| hash.add(17, database, [true.number()], [key, member]));
+        Ok(())
+    }
+
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        self.inner.zset_remove_range(key, members)?;
+        let (database, hash) = (self.inner.selected(), &mut self.inner.gathered().hash);
+        members
+            .iter()
+            .for_each(|(member, score)| hash.add(19, database, [Some(*score).number()], [key, member]));
+        Ok(())
+    }
+
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         self.inner.list_push(key, end, element)?;
         let database = self.inner.selected();

@@ -255,6 +255,11 @@ impl EventBuffer {
         self.changed(database, key);
     }
 
+    /// Counts further changes that one write of a key has covered.
+    pub fn count_changes(&mut self, database: u8, count: usize) {
+        self.sum.changes += if database < MAX_DATABASES { count as u64 } else { 0 };
+    }
+
     /// Records the removal of an expired hash field.
     pub fn field_reaped(&mut self, database: u8, key: &[u8], field: &[u8]) {
         if let Some(effects) = &mut self.effects {

@@ -593,11 +593,20 @@ pub trait KeyspaceMut: Keyspace {
     fn set_put(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool>;
     /// Removes a member. Returns whether it existed.
     fn set_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool>;
+    /// Like `set_remove` for each of these members, which must exist and be distinct. This saves their look-ups.
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        members.iter().try_for_each(|member| self.set_remove(key, member).map(drop))
+    }
 
     /// Sets the score of a member (not NaN; -0.0 becomes 0.0). Returns the previous score.
     fn zset_put(&mut self, key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>>;
     /// Removes a member. Returns its score.
     fn zset_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>>;
+    /// Like `zset_remove` for each of these members, which must have these scores and consecutive ranks, ascending or
+    /// descending.
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        members.iter().try_for_each(|(member, _)| self.zset_remove(key, member).map(drop))
+    }
 
     /// Adds an element at an end.
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()>;

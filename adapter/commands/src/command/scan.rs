@@ -3,17 +3,24 @@
 //! A cursor is the [`Point`] in hash order where the next page starts; 0 both starts and ends a scan. Cursors are
 //! stateless and stay valid on every replica and after any change: every element that is present throughout the scan is
 //! returned. Elements that share a point are always on the same page.
+//!
+//! Lua prints numbers with 14 significant digits, and a point can have 15. Such a cursor therefore ends in 0, and is also
+//! accepted in Lua's notation, as in `1.2345678901234e+14`.
 
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Order, Point};
 pub(super) use adapter_api::version::WITH_NO_VALUES;
+use adapter_api::version::{FIRST, WITH_LUA_CURSORS};
 
 use crate::command::arg::{self, is, meta_of};
 use crate::command::{Call, glob, meter, recent, text};
 
 /// The default `COUNT`.
 const DEFAULT_COUNT: usize = 10;
+
+/// The least number that Lua prints with an exponent.
+const FIRST_LONG_CURSOR: u64 = 10_u64.pow(14);
 
 const INVALID_CURSOR: Stop = Stop::text("ERR invalid cursor");
 
@@ -35,13 +42,22 @@ pub struct ScanArgs<'a> {
 /// Parses a scan's arguments; `args` starts at the cursor. `kind` is the type of the scanned key, or `None` for `SCAN`,
 /// which alone accepts `TYPE`. Only hashes accept `NOVALUES`.
 pub fn parse<'a>(args: &[&'a [u8]], kind: Option<Kind>) -> Outcome<ScanArgs<'a>> {
-    parse_with(args, kind, (kind == Some(Kind::Hash)).then_some("novalues"))
+    let (cursor, options) = args.split_first().ok_or(text::SYNTAX)?;
+    parse_options(parse_cursor(cursor)?, options, kind, (kind == Some(Kind::Hash)).then_some("novalues"))
+}
+
+/// Parses the arguments of `SCAN`.
+pub(super) fn parse_for_keys<'a>(keyspace: &dyn Keyspace, call: &Call<'a>) -> Outcome<ScanArgs<'a>> {
+    parse_options(parse_any_cursor(keyspace, call.arg(1))?, call.from(2), None, None)
 }
 
 /// `names_only` is the option that asks for names alone, if the command has one.
-fn parse_with<'a>(args: &[&'a [u8]], kind: Option<Kind>, names_only: Option<&str>) -> Outcome<ScanArgs<'a>> {
-    let (cursor, mut options) = args.split_first().ok_or(text::SYNTAX)?;
-    let from = parse_cursor(cursor)?;
+fn parse_options<'a>(
+    from: Option<Point>,
+    mut options: &[&'a [u8]],
+    kind: Option<Kind>,
+    names_only: Option<&str>,
+) -> Outcome<ScanArgs<'a>> {
     let mut parsed =
         ScanArgs { from, pattern: None, count: DEFAULT_COUNT, kind_filter: None, names_only: false };
     while let [option, behind @ ..] = options {
@@ -73,14 +89,13 @@ pub fn parse_for_key<'a>(
     call: &Call<'a>,
     kind: Kind,
 ) -> Outcome<Option<ScanArgs<'a>>> {
-    parse_cursor(call.arg(2))?;
-    match meta_of(keyspace, call.key(), kind)? {
-        Some(_) if kind == Kind::SortedSet && recent::enabled(keyspace) => {
-            parse_with(call.from(2), Some(kind), Some("noscores")).map(Some)
-        }
-        Some(_) => parse(call.from(2), Some(kind)).map(Some),
-        None => Ok(None),
-    }
+    let from = parse_any_cursor(keyspace, call.arg(2))?;
+    let names_only = match meta_of(keyspace, call.key(), kind)? {
+        Some(_) if kind == Kind::SortedSet && recent::enabled(keyspace) => Some("noscores"),
+        Some(_) => (kind == Kind::Hash).then_some("novalues"),
+        None => return Ok(None),
+    };
+    parse_options(from, call.from(3), Some(kind), names_only).map(Some)
 }
 
 /// Whether an `HSCAN` call has `NOVALUES`. `args` includes the command name.
@@ -96,6 +111,29 @@ fn parse_cursor(bytes: &[u8]) -> Outcome<Option<Point>> {
     }
     let point = Point(arg::parse_c_u64(bytes).ok_or(INVALID_CURSOR)?);
     Ok((point <= Point::MAX).then_some(point))
+}
+
+/// Like [`parse_cursor`], and accepts Lua's notation.
+fn parse_any_cursor(keyspace: &(impl Keyspace + ?Sized), bytes: &[u8]) -> Outcome<Option<Point>> {
+    let (first, fraction) =
+        match bytes.strip_suffix(b"e+14").filter(|_| keyspace.cluster_version() >= WITH_LUA_CURSORS) {
+            Some([first @ b'1'..=b'9']) => (first, &[][..]),
+            Some([first @ b'1'..=b'9', b'.', fraction @ ..]) if fraction.len() < 14 => (first, fraction),
+            _ => return parse_cursor(bytes),
+        };
+    let mut digits = [b'0'; 15];
+    digits[0] = *first;
+    digits[1..=fraction.len()].copy_from_slice(fraction);
+    parse_cursor(&digits)
+}
+
+/// The first cursor after a point.
+fn cursor_after(Point(last): Point, version: u16) -> u64 {
+    if last < FIRST_LONG_CURSOR || version < WITH_LUA_CURSORS {
+        last + 1
+    } else {
+        (last + 1).next_multiple_of(10)
+    }
 }
 
 /// The reply of a scan that found nothing and is at its end.
@@ -144,7 +182,7 @@ impl<'a> Pager<'a> {
     /// Offers the next element. If its name matches the pattern, `add` appends its replies to the page, or skips it
     /// (for the `TYPE` filter). Breaks if the page was already full.
     pub fn offer(&mut self, point: Point, name: &[u8], add: impl FnOnce(&mut Vec<Reply>)) -> Flow {
-        self.offer_if(point, |pattern| glob::matches(pattern, name), add)
+        self.offer_if(point, || FIRST, |pattern| glob::matches(pattern, name), add)
     }
 
     /// Like [`Self::offer`], and charges the match to the running command.
@@ -156,7 +194,12 @@ impl<'a> Pager<'a> {
         add: impl FnOnce(&mut Vec<Reply>),
     ) -> Flow {
         let before = self.items.len();
-        let flow = self.offer_if(point, |pattern| glob::matches_metered(keyspace, pattern, name), add);
+        let flow = self.offer_if(
+            point,
+            || keyspace.cluster_version(),
+            |pattern| glob::matches_metered(keyspace, pattern, name),
+            add,
+        );
         if self.items.len() == before {
             meter::release(keyspace, name.len());
         }
@@ -166,12 +209,14 @@ impl<'a> Pager<'a> {
     fn offer_if(
         &mut self,
         point: Point,
+        version: impl FnOnce() -> u16,
         matches: impl FnOnce(&[u8]) -> bool,
         add: impl FnOnce(&mut Vec<Reply>),
     ) -> Flow {
-        if let Some(last) = self.last.filter(|last| *last != point && self.looked_at >= self.count) {
-            // `last` has a successor, because `point` is greater.
-            self.cursor = last.next().unwrap_or_default().0;
+        let cursor =
+            self.last.filter(|_| self.looked_at >= self.count).map(|last| cursor_after(last, version()));
+        if let Some(cursor) = cursor.filter(|cursor| *cursor <= point.0) {
+            self.cursor = cursor;
             return Flow::Break(());
         }
         self.last = Some(point);
@@ -298,5 +343,32 @@ mod tests {
             let pages = pages(&elements, parse(&[b"0"], None).unwrap().count);
             assert_eq!((pages.len(), pages.concat().len()), (len.div_ceil(DEFAULT_COUNT), len));
         }
+    }
+
+    #[test]
+    fn long_cursors_are_rounded_and_read_in_the_notation_of_lua_from_their_version() {
+        use adapter_api::keyspace::KeyspaceMut;
+        let after = |version| {
+            [0, 1, 10, 11]
+                .map(|step| cursor_after(Point(FIRST_LONG_CURSOR - 1 + step), version) - FIRST_LONG_CURSOR)
+        };
+        assert_eq!([after(WITH_LUA_CURSORS - 1), after(WITH_LUA_CURSORS)], [[0, 1, 10, 11], [0, 10, 10, 20]]);
+        let mut keyspace = adapter_memory::MemoryKeyspace::new(1);
+        for (text, point) in [
+            ("1e+14", Some(FIRST_LONG_CURSOR)),
+            ("2.5e+14", Some(250_000_000_000_000)),
+            ("1.2345678901234e+14", Some(123_456_789_012_340)),
+            ("1.23456789012345e+14", None),
+            ("1.xe+14", None),
+            ("1e+13", None),
+        ] {
+            assert_eq!(
+                parse_any_cursor(&keyspace, text.as_bytes()).ok().flatten(),
+                point.map(Point),
+                "{text}"
+            );
+        }
+        keyspace.set_cluster_version(WITH_LUA_CURSORS - 1);
+        assert!(parse_any_cursor(&keyspace, b"1e+14").is_err());
     }
 }

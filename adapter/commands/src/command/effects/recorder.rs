@@ -355,6 +355,20 @@ impl KeyspaceMut for Recorder<'_> {
         self.change(|inner| inner.zset_remove(key, member), record)
     }
 
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        let record = |out: &mut Output<'_>, (): &()| {
+            members.iter().for_each(|member| out.extend("SREM", key, &[member]))
+        };
+        self.change(|inner| inner.set_remove_all(key, members), record)
+    }
+
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        let record = |out: &mut Output<'_>, (): &()| {
+            members.iter().for_each(|(member, _)| out.extend("ZREM", key, &[member]))
+        };
+        self.change(|inner| inner.zset_remove_range(key, members), record)
+    }
+
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         let name = if end == End::Head { "LPUSH" } else { "RPUSH" };
         self.change(|inner| inner.list_push(key, end, element), |out, ()| out.extend(name, key, &[element]))

@@ -8,9 +8,11 @@
 //! | `raft.source op [step …]` | applies an [`Op`], and replies with a [`Verdict`] |
 //! | `raft.sources` | returns the [`State`] |
 //! | `raft.readonly 0\|1` | refuses writes without a source |
+//! | `raft.replacekey …` | corrects a key of the copy |
 
 mod op;
 mod read_only;
+mod replace;
 mod replay;
 mod state;
 
@@ -18,6 +20,7 @@ pub use adapter_api::version::WITH_REPLICAOF as VERSION;
 use bytes::Bytes;
 pub use op::{Change, Op, Steps, Verdict};
 pub use read_only::{is_read_only, set_read_only};
+pub use replace::replacement;
 pub use replay::check;
 pub use state::{Link, Phase, Setup, Source, State};
 
@@ -46,6 +49,10 @@ pub(super) static COMMANDS: &[Spec] = &[
         .keys(Keys::None)
         .brought_by(adapter_api::version::WITH_READ_ONLY)
         .with(Flags::INTERNAL, "7.2.0", "O(1)", "Closes the cluster to writes, or opens it"),
+    Spec::nested(replace::NAME, -3, Group::Server, replace::run)
+        .keys(Keys::None)
+        .brought_by(adapter_api::version::WITH_KEY_REPLACEMENT)
+        .with(Flags::INTERNAL, "7.2.0", "That of RESTORE", "Replaces a key in the copy of a source"),
     Spec::read(READ, 1, Group::Server, state::reply).keys(Keys::None).with(
         Flags::INTERNAL.or(Flags::FAST),
         "7.2.0",

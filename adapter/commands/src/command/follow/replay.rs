@@ -95,7 +95,10 @@ pub(super) fn flush(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
 }
 
 /// Ends the replay after `work`, whatever its outcome.
-fn replaying<T>(keyspace: &mut dyn KeyspaceMut, work: impl FnOnce(&mut dyn KeyspaceMut) -> T) -> T {
+pub(super) fn replaying<T>(
+    keyspace: &mut dyn KeyspaceMut,
+    work: impl FnOnce(&mut dyn KeyspaceMut) -> T,
+) -> T {
     let outcome = work(keyspace);
     keyspace.set_replay(None);
     keyspace.select(SHARED_STATE);

@@ -25,7 +25,7 @@ pub(super) fn keys(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
 pub(super) fn scan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let args = scan::parse(call.from(1), None)?;
+    let args = scan::parse_for_keys(keyspace, call)?;
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
     keyspace.visit_keys(from, &mut |point, key, meta| {

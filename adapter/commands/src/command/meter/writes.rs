@@ -307,6 +307,16 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         self.meter.keep(removed * ROW_OVERHEAD).map(|()| removed)
     }
 
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        members.iter().try_for_each(|member| self.change(key, None, member.len()).map(drop))?;
+        self.inner.set_remove_all(key, members)
+    }
+
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        members.iter().try_for_each(|(member, _)| self.change(key, None, member.len()).map(drop))?;
+        self.inner.zset_remove_range(key, members)
+    }
+
     fn list_pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
         self.change(key, None, 0)?;
         let element = self.inner.list_pop(key, end)?;

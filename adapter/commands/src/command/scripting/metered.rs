@@ -366,6 +366,16 @@ where
         Ok(removed)
     }
 
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        self.count(STEP * members.len() as u64);
+        self.inner.set_remove_all(key, members)
+    }
+
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        self.count(STEP * members.len() as u64);
+        self.inner.zset_remove_range(key, members)
+    }
+
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         self.count(STEP + element.len() as u64 / BYTES);
         self.inner.list_push(key, end, element)

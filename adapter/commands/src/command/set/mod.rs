@@ -9,6 +9,7 @@
 //! The sorted-set commands share [`pages`] and [`picks`].
 
 mod algebra;
+mod clusters;
 mod members;
 pub(super) mod pages;
 pub(super) mod picks;

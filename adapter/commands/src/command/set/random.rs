@@ -3,9 +3,11 @@
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind};
+use adapter_api::usage::Charge;
+use adapter_api::version::WITH_CLUSTERED_POPS;
 
 use super::members::smembers;
-use super::picks;
+use super::{clusters, picks};
 use crate::command::arg::{self, meta_of};
 use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
@@ -35,13 +37,15 @@ pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         keyspace.remove(key)?;
         return Ok(all);
     }
-    random::declare_picks(keyspace, meta.len, count)?;
-    let members = random::pick_distinct(&mut chance, meta.len, count, &mut |from, each| {
-        keyspace.set_visit(key, from, each)
-    })?;
-    for member in &members {
-        keyspace.set_remove(key, member)?;
-    }
+    let visit: &mut random::Visit<'_> = &mut |from, each| keyspace.set_visit(key, from, each);
+    let members = if keyspace.cluster_version() >= WITH_CLUSTERED_POPS && clusters::suit(meta.len, count) {
+        keyspace.charge(Charge::KeepOneIn(random::WINDOW / clusters::CLUSTER.min(count)))?;
+        clusters::pick(&mut chance, meta.len, count, visit)?
+    } else {
+        random::declare_picks(keyspace, meta.len, count)?;
+        random::pick_distinct(&mut chance, meta.len, count, visit)?
+    };
+    keyspace.set_remove_all(key, &members)?;
     Ok(Reply::Set(members.into_iter().map(Reply::Bulk).collect()))
 }
 

@@ -131,10 +131,23 @@ impl<'a> Options<'a> {
     }
 
     /// Trims a stream if the options say so; returns the number of removed entries. The head is not saved.
-    fn trim(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
+    fn trim(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        key: &[u8],
+        head: &mut Head,
+        added: Option<&[&[u8]]>,
+    ) -> Outcome<u64> {
         let Some(to) = self.kept else { return Ok(0) };
         let roughly = self.is_rough.then(|| self.limit.unwrap_or(DEFAULT_TRIM_LIMIT));
-        references::trim(keyspace, key, head, Trim { to, roughly }, self.policy.unwrap_or_default())
+        let added_bytes = added.map(|fields| fields.chunks_exact(2).map(|pair| pair[1].len() as u64).sum());
+        references::trim(
+            keyspace,
+            key,
+            head,
+            Trim { to, roughly, added_bytes },
+            self.policy.unwrap_or_default(),
+        )
     }
 }
 
@@ -194,7 +207,7 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         tracker.remember(keyspace, key, message, id)?;
         tracker.save(keyspace, key)?;
     }
-    let trimmed = options.trim(keyspace, key, &mut head)?;
+    let trimmed = options.trim(keyspace, key, &mut head, Some(fields))?;
     head.save(keyspace, key)?;
     keyspace.notify(Class::Stream, "xadd", key);
     if trimmed > 0 {
@@ -220,7 +233,7 @@ fn new_id(head: &Head, wanted: RequestedId, now_ms: u64) -> Outcome<Id> {
 pub(super) fn xtrim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (options, _) = Options::parse(false, recent::enabled(keyspace), call.from(2))?;
     let Some(mut head) = Head::find(keyspace, call.key())? else { return Ok(Reply::Integer(0)) };
-    let trimmed = options.trim(keyspace, call.key(), &mut head)?;
+    let trimmed = options.trim(keyspace, call.key(), &mut head, None)?;
     if trimmed > 0 {
         head.save(keyspace, call.key())?;
         keyspace.notify(Class::Stream, "xtrim", call.key());

@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
 use adapter_api::usage::Charge;
+use adapter_api::version::WITH_SIZED_TRIMMING;
 use bytes::Bytes;
 
 use super::Id;
@@ -229,9 +230,10 @@ pub(super) fn find_first(keyspace: &dyn Keyspace, key: &[u8], head: &mut Head) -
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Trim {
     pub(super) to: TrimStrategy,
-    /// The `LIMIT` of approximate (`~`) trimming, which removes whole nodes of 100 entries, or all entries. 0 is no
-    /// limit.
+    /// The `LIMIT` of approximate (`~`) trimming, which removes whole nodes, or all entries. 0 is no limit.
     pub(super) roughly: Option<u64>,
+    /// The size of the values of the entry that was just added.
+    pub(super) added_bytes: Option<u64>,
 }
 
 /// The entries that trimming keeps.
@@ -245,6 +247,8 @@ pub(super) enum TrimStrategy {
 
 /// The granularity of approximate trimming: Redis's default `stream-node-max-entries`.
 pub(super) const NODE_ENTRIES: u64 = 100;
+/// Redis's default `stream-node-max-bytes`.
+pub(super) const NODE_BYTES: u64 = 4096;
 
 impl Trim {
     /// The most entries that one call removes.
@@ -263,8 +267,12 @@ impl Trim {
                 None => 0,
             },
         };
-        let is_part = self.roughly.is_some() && excess < head.len;
-        let count = if is_part { round_to_nodes(head, excess) } else { excess };
+        let is_part = self.roughly.is_some() && (1..head.len).contains(&excess);
+        let count = if is_part {
+            round_to_nodes(head, excess, self.node_len(keyspace, key, head, excess)?)
+        } else {
+            excess
+        };
         if count == 0 {
             return Ok(0);
         }
@@ -275,12 +283,31 @@ impl Trim {
         head.first = first.unwrap_or_default();
         Ok(count)
     }
+
+    /// The entries in a node. `XADD` judges by its own entry, which saves a read for each call.
+    fn node_len(&self, keyspace: &dyn Keyspace, key: &[u8], head: &Head, excess: u64) -> Outcome<u64> {
+        if keyspace.cluster_version() < WITH_SIZED_TRIMMING {
+            return Ok(NODE_ENTRIES);
+        }
+        let (mut count, mut bytes) = self.added_bytes.map_or((0, 0), |bytes| (1, bytes));
+        if count == 0 {
+            visit(keyspace, key, head, &Range::ALL, &mut |_, record| {
+                (count, bytes) = (count + 1, bytes + record.len() as u64);
+                if count < excess.min(NODE_ENTRIES) && bytes < NODE_BYTES {
+                    Flow::Continue(())
+                } else {
+                    Flow::Break(())
+                }
+            })?;
+        }
+        Ok((NODE_BYTES * count / bytes.max(1)).clamp(1, NODE_ENTRIES))
+    }
 }
 
-/// Rounds `excess` down so that the number of entries ever removed becomes a multiple of `NODE_ENTRIES`.
-fn round_to_nodes(head: &Head, excess: u64) -> u64 {
+/// Rounds `excess` down so that the number of entries ever removed becomes a multiple of `node_len`.
+fn round_to_nodes(head: &Head, excess: u64, node_len: u64) -> u64 {
     let gone = head.added.saturating_sub(head.len);
-    (gone.saturating_add(excess) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(gone)
+    (gone.saturating_add(excess) / node_len * node_len).saturating_sub(gone)
 }
 
 /// The first entry that remains after removing `count` entries, if any. Scans from the nearer end.

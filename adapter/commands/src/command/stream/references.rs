@@ -133,6 +133,7 @@ pub(super) fn trim(
         }
         references.forget(keyspace, &gone)?;
     }
-    Trim { to: TrimStrategy::Last(head.len - leading), roughly: None }.run(keyspace, key, head)?;
+    Trim { to: TrimStrategy::Last(head.len - leading), roughly: None, added_bytes: None }
+        .run(keyspace, key, head)?;
     Ok(removed)
 }

@@ -181,3 +181,28 @@ fn an_entry_holds_up_to_one_gibibyte() {
     };
     assert_eq!(around(1 << 30).map(is_added), [true, true, false]);
 }
+
+#[test]
+fn approximate_trimming_keeps_less_than_a_node_of_large_entries() {
+    use adapter_api::keyspace::KeyspaceMut;
+    use adapter_api::version::WITH_SIZED_TRIMMING as SIZED;
+    let (half, hundredth) = (entries::NODE_BYTES / 2, entries::NODE_BYTES / entries::NODE_ENTRIES);
+    for (version, bytes, with_add, afterwards, left) in [
+        (SIZED - 1, 20_000, "MAXLEN ~ 5 ", "MAXLEN ~ 5", 104),
+        (SIZED, 20_000, "MAXLEN ~ 5 ", "MINID 0", 5),
+        (SIZED, 20_000, "", "MAXLEN ~ 5", 5),
+        (SIZED, 20_000, "", "MINID ~ 100", 5),
+        (SIZED, half, "MAXLEN ~ 5 ", "MINID 0", 6),
+        (SIZED, half + 1, "MAXLEN ~ 5 ", "MINID 0", 5),
+        (SIZED, hundredth, "MAXLEN ~ 5 ", "MINID 0", 104),
+        (SIZED, hundredth + 1, "MAXLEN ~ 5 ", "MINID 0", 5),
+    ] {
+        let (mut keyspace, value) = (stream(0), "v".repeat(bytes as usize));
+        keyspace.set_cluster_version(version);
+        for id in 1..=104 {
+            call(&mut keyspace, &format!("XADD s {with_add}{id} f {value}"));
+        }
+        call(&mut keyspace, &format!("XTRIM s {afterwards}"));
+        assert_eq!(run(&mut keyspace, "XLEN s"), format!(":{left}"), "{version} {bytes} {afterwards}");
+    }
+}

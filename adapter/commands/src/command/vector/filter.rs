@@ -5,7 +5,10 @@
 use std::borrow::Cow;
 
 use adapter_api::error::{Outcome, Stop};
+use adapter_api::version::WITH_LAZY_ATTRIBUTES;
 use serde_json::Value as Json;
+
+use super::attributes;
 
 /// The limits on the length of an expression and on its nesting.
 pub(super) const MAX_BYTES: usize = 64 << 10;
@@ -60,6 +63,16 @@ impl Value {
             Json::Array(items) => Self::List(items.iter().map(Self::of_json).collect::<Option<_>>()?),
             Json::Object(_) => return None,
         })
+    }
+
+    fn of_text(text: &[u8]) -> Option<Self> {
+        match text {
+            [b'"', ..] => attributes::string(text).map(|text| Self::Text(text.into_owned())),
+            [b'0'..=b'9', ..] | [b'-' | b'+', b'0'..=b'9', ..] => {
+                fast_float2::parse(text).ok().map(Self::Number)
+            }
+            _ => Self::of_json(&serde_json::from_slice(text).ok()?),
+        }
     }
 
     fn number(&self) -> f64 {
@@ -124,19 +137,26 @@ impl Filter {
     }
 
     /// Whether an element with these attributes passes. Adds the bytes that it processes to `work`.
-    pub(super) fn matches(&self, attributes: &[u8], work: &mut u64) -> bool {
+    pub(super) fn matches(&self, attributes: &[u8], version: u16, work: &mut u64) -> bool {
         let fields = self.steps.iter().filter(|step| matches!(step, Step::Field(_))).count();
         *work += (self.source_len + fields * attributes.len()) as u64;
-        !attributes.is_empty()
-            && self.evaluate(&serde_json::from_slice(attributes).unwrap_or_default()) == Some(true)
+        let result = if attributes.is_empty() {
+            None
+        } else if version >= WITH_LAZY_ATTRIBUTES {
+            self.evaluate(&|name| Value::of_text(attributes::field(attributes, name)?))
+        } else {
+            let parsed: Json = serde_json::from_slice(attributes).unwrap_or_default();
+            self.evaluate(&|name| Value::of_json(parsed.get(name)?))
+        };
+        result == Some(true)
     }
 
-    fn evaluate(&self, attributes: &Json) -> Option<bool> {
+    fn evaluate(&self, field: &dyn Fn(&str) -> Option<Value>) -> Option<bool> {
         let mut stack: Vec<Cow<'_, Value>> = Vec::new();
         for step in &self.steps {
             let value = match step {
                 Step::Constant(value) => Cow::Borrowed(value),
-                Step::Field(name) => Cow::Owned(Value::of_json(attributes.get(name)?)?),
+                Step::Field(name) => Cow::Owned(field(name)?),
                 Step::Not => Cow::Owned(Value::Number((!stack.pop()?.is_true()).into())),
                 Step::Binary(operation) => {
                     let (right, left) = (stack.pop()?, stack.pop()?);

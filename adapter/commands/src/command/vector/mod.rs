@@ -6,9 +6,10 @@
 //! | [`math`] | similarity, projection and quantization |
 //! | [`mod@write`], [`read`], [`search`] | the commands |
 //! | [`sketch`] | compact copies of the vectors, which speed up a search |
-//! | [`filter`] | the expressions of `FILTER` |
+//! | [`filter`], [`attributes`] | the expressions of `FILTER`, and their fields |
 //! | [`graph`] | the search graph that Redis expects in a dump |
 
+mod attributes;
 mod filter;
 pub(in crate::command) mod graph;
 pub mod math;

@@ -90,7 +90,9 @@ impl Search {
             if is_better
                 && f64::from(distance) <= self.max_distance
                 && except != Some(element.name)
-                && self.filter.as_ref().is_none_or(|filter| filter.matches(element.attributes, &mut work))
+                && self.filter.as_ref().is_none_or(|filter| {
+                    filter.matches(element.attributes, keyspace.cluster_version(), &mut work)
+                })
             {
                 if best.len() == self.count
                     && let Some(worst) = best.pop()

@@ -56,7 +56,11 @@ fn a_filter_is_limited_in_length_and_depth() {
     assert_eq!([MAX_DEPTH - 1, MAX_DEPTH, MAX_DEPTH + 1].map(nested), [true, true, false]);
     let padded = |len: usize| Filter::parse(format!("{}1", " ".repeat(len - 1)).as_bytes()).is_ok();
     assert_eq!([MAX_BYTES - 1, MAX_BYTES, MAX_BYTES + 1].map(padded), [true, true, false]);
-    assert!(Filter::parse(format!("{}1", "1+".repeat(30_000)).as_bytes()).unwrap().matches(b"{}", &mut 0));
+    assert!(Filter::parse(format!("{}1", "1+".repeat(30_000)).as_bytes()).unwrap().matches(
+        b"{}",
+        u16::MAX,
+        &mut 0
+    ));
     assert!(Filter::parse(format!("{}1", "1**".repeat(20_000)).as_bytes()).is_err());
 }
 
@@ -64,7 +68,7 @@ fn a_filter_is_limited_in_length_and_depth() {
 fn a_filter_accepts_literals_that_redis_rejects() {
     let attributes = br#"{"t":true,"q":"a\"b"}"#;
     for source in [".t == true", "not false", "!!1", "1e-1 == 0.1", r#".q == "a\"b""#, "null == null"] {
-        assert!(Filter::parse(source.as_bytes()).unwrap().matches(attributes, &mut 0), "{source}");
+        assert!(Filter::parse(source.as_bytes()).unwrap().matches(attributes, u16::MAX, &mut 0), "{source}");
     }
 }
 
@@ -151,7 +155,7 @@ proptest! {
 
     #[test]
     fn parentheses_do_not_change_a_filter(source in r#"(\.a|1|-2|"x"|\[1,|\]|\(|\)|\*|-|<|==|!| in | or |'|\\){1,6}"#) {
-        let run = |source: &str| Filter::parse(source.as_bytes()).ok().map(|filter| filter.matches(br#"{"a":1}"#, &mut 0));
+        let run = |source: &str| Filter::parse(source.as_bytes()).ok().map(|filter| filter.matches(br#"{"a":1}"#, u16::MAX, &mut 0));
         if let Some(result) = run(&source) {
             prop_assert_eq!(run(&format!("({source})")), Some(result));
         }
@@ -175,5 +179,29 @@ fn a_dot_product_includes_the_components_after_the_last_full_lane() {
         let vector: Vec<f32> = (1..=len).map(f32::from).collect();
         let sum = math::dot(&vector, &math::blob(&vec![2.0; len.into()]));
         assert_eq!(sum.to_bits(), f32::from(len * (len + 1)).to_bits(), "{len}");
+    }
+}
+
+#[test]
+fn a_filter_ignores_invalid_attributes_that_it_does_not_name() {
+    use adapter_api::version::WITH_LAZY_ATTRIBUTES;
+    let filter = Filter::parse(b".year > 1950").unwrap();
+    let cases: [(&[u8], [bool; 2]); 11] = [
+        (br#"{"year":2000,"other":NaN}"#, [false, true]),
+        (br#"{"other":-Infinity,"year":2000}"#, [false, true]),
+        (b"{\"title\":\"caf\xe9\n\",\"year\":2000}", [false, true]),
+        (br#"{"year":2000,} and more"#, [false, true]),
+        (br#"{"year":1e999}"#, [false, true]),
+        (br#"{"year":2000,"year":1}"#, [false, true]),
+        (br#" { "a" : [{"year":1}, "]\"}\\"] , "\u0079ear" : "2000" } "#, [true, true]),
+        (br#"{"a":{"year":2000}}"#, [false, false]),
+        (br#"{"year":Infinity}"#, [false, false]),
+        (br#"{"a":"\",\"year\":2000"}"#, [false, false]),
+        (br#"["year",2000]"#, [false, false]),
+    ];
+    for (attributes, expected) in cases {
+        let found = [WITH_LAZY_ATTRIBUTES - 1, WITH_LAZY_ATTRIBUTES]
+            .map(|version| filter.matches(attributes, version, &mut 0));
+        assert_eq!(found, expected, "{}", attributes.escape_ascii());
     }
 }

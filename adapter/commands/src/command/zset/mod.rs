@@ -77,13 +77,10 @@ pub(super) fn store(
     })
 }
 
-/// Removes existing members from a sorted set of size `len`.
+/// Removes members with consecutive ranks from a sorted set of size `len`.
 fn remove_members(keyspace: &mut dyn KeyspaceMut, key: &[u8], len: u64, members: &[Scored]) -> Outcome<()> {
     if members.len() as u64 == len {
         return keyspace.remove(key).map(drop);
     }
-    for (member, _) in members {
-        keyspace.zset_remove(key, member)?;
-    }
-    Ok(())
+    keyspace.zset_remove_range(key, members)
 }

@@ -1,23 +1,27 @@
 //! Writing sets and sorted sets.
 
 use adapter_api::error::Outcome;
-use adapter_api::keyspace::{Direction, Flow, Kind};
+use adapter_api::keyspace::{Direction, Flow, Kind, ScoreStart};
+use bytes::Bytes;
 
 use crate::embedded::db::schema::{
-    Family, Record, decode_score, meta_key, record_key, score_entry, split_record_key,
+    Family, MIDDLE, Record, decode_score, meta_key, record_key, score_entry, split_record_key,
 };
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::packing::{PackLimit, Put};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::tree::TreeMut;
-use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::keyspace::txn::{MAX_POINT_DELETES, Txn};
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 
 /// The length of a stored score.
 const SCORE: u64 = size_of::<f64>() as u64;
 /// A slice of a conversion ends at this many bytes.
 const SLICE_BYTES: usize = 1 << 20;
+
+/// A member and its score.
+type Scored = (Bytes, f64);
 
 impl<'s> Txn<'s> {
     /// Puts a member of a set. Returns whether it is new.
@@ -45,6 +49,15 @@ impl<'s> Txn<'s> {
         Ok(true)
     }
 
+    /// Removes existing members of a set.
+    pub(crate) fn remove_members(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        let Some(mut set) = self.open_existing(key)?.filter(|_| !members.is_empty()) else { return Ok(()) };
+        self.source.gathered.count_changes(self.database.get(), members.len() - 1);
+        let old = set.record;
+        members.iter().try_for_each(|member| self.remove_element(&mut set, member, 0))?;
+        self.close(key, Some(old), set)
+    }
+
     /// Puts a member of a sorted set. Returns its previous score.
     pub(crate) fn put_score(&mut self, key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>> {
         debug_assert!(!score.is_nan(), "a score must be a number");
@@ -55,6 +68,18 @@ impl<'s> Txn<'s> {
         if before == Some(score) {
             return Ok(before);
         }
+        self.set_score(&mut set, member, before, score)?;
+        self.close(key, old, set)?;
+        Ok(before)
+    }
+
+    fn set_score(
+        &mut self,
+        set: &mut Collection,
+        member: &[u8],
+        before: Option<f64>,
+        score: f64,
+    ) -> Outcome<()> {
         // Decided first: the counts of the record do not add up while the member is moved.
         let has_rows = set.record.has_score_rows() || !self.source.state.is_extended;
         let bytes = score.to_be_bytes();
@@ -64,16 +89,15 @@ impl<'s> Txn<'s> {
             stored: bytes.to_vec(),
             replaces: before.map(|_| SCORE),
         };
-        self.admit(&mut set, &put)?;
-        self.put_element(&mut set, put)?;
+        self.admit(set, &put)?;
+        self.put_element(set, put)?;
         if set.packed.is_none() {
             if let Some(before) = before {
-                self.unindex_score(&mut set, &score_entry(before, member), has_rows)?;
+                self.unindex_score(set, &score_entry(before, member), has_rows)?;
             }
-            self.index_score(&mut set, &score_entry(score, member), has_rows)?;
+            self.index_score(set, &score_entry(score, member), has_rows)?;
         }
-        self.close(key, old, set)?;
-        Ok(before)
+        Ok(())
     }
 
     /// Removes a member of a sorted set. Returns its score.
@@ -81,12 +105,57 @@ impl<'s> Txn<'s> {
         let Some(mut set) = self.open_existing(key)? else { return Ok(None) };
         let Some(score) = self.member(&set, member, decode_score)?.transpose()? else { return Ok(None) };
         let old = set.record;
-        self.remove_element(&mut set, member, SCORE)?;
-        if set.packed.is_none() {
-            self.unindex_score(&mut set, &score_entry(score, member), old.has_score_rows())?;
-        }
+        self.unset_score(&mut set, member, score)?;
         self.close(key, Some(old), set)?;
         Ok(Some(score))
+    }
+
+    fn unset_score(&mut self, set: &mut Collection, member: &[u8], score: f64) -> Outcome<()> {
+        let has_rows = set.record.has_score_rows();
+        self.remove_element(set, member, SCORE)?;
+        if set.packed.is_none() {
+            self.unindex_score(set, &score_entry(score, member), has_rows)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Removes members with consecutive ranks. If they are most of the set, the others move to a new version instead.
+    pub(crate) fn remove_scores(&mut self, key: &[u8], members: &[Scored]) -> Outcome<()> {
+        let Some(mut set) = self.open_existing(key)?.filter(|_| !members.is_empty()) else { return Ok(()) };
+        self.source.gathered.count_changes(self.database.get(), members.len() - 1);
+        let old = set.record;
+        if let Some(kept) = self.smaller_rest(&set, members)? {
+            self.source.drop_content(&old)?;
+            set.version = self.source.new_version();
+            set.record =
+                Record { version: Some(set.version), len: 0, bytes: 0, ranked: 0, head: MIDDLE, ..old };
+            kept.iter().try_for_each(|(member, score)| self.set_score(&mut set, member, None, *score))?;
+        } else {
+            members.iter().try_for_each(|(member, score)| self.unset_score(&mut set, member, *score))?;
+        }
+        self.close(key, Some(old), set)
+    }
+
+    /// The members outside a long range, if they are fewer and take no more than twice its bytes.
+    fn smaller_rest(&self, set: &Collection, range: &[Scored]) -> Outcome<Option<Vec<Scored>>> {
+        if range.len() as u64 <= MAX_POINT_DELETES.max(set.record.len / 2) || set.packed.is_some() {
+            return Ok(None);
+        }
+        let ends = [&range[0].0, &range[range.len() - 1].0];
+        let (mut kept, mut bytes) = (Vec::new(), 0);
+        let limit = 2 * range.iter().map(|(member, _)| member.len()).sum::<usize>();
+        for direction in [Direction::Forward, Direction::Backward] {
+            let _ = self.scan_scores(set, ScoreStart::Edge, direction, &mut |member, score| {
+                if bytes > limit || ends.iter().any(|end| *end == member) {
+                    return Flow::Break(());
+                }
+                bytes += member.len();
+                kept.push((Bytes::copy_from_slice(member), score));
+                Flow::Continue(())
+            })?;
+        }
+        Ok((bytes <= limit).then_some(kept))
     }
 
     /// Whether an entry belongs among the rows, which all sort after the tree.

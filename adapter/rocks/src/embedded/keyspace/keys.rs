@@ -433,6 +433,16 @@ impl KeyspaceMut for Txn<'_> {
         self.remove_score(key, member)
     }
 
+    fn set_remove_all(&mut self, key: &[u8], members: &[Bytes]) -> Outcome<()> {
+        let key = &*self.name(key)?;
+        self.remove_members(key, members)
+    }
+
+    fn zset_remove_range(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Outcome<()> {
+        let key = &*self.name(key)?;
+        self.remove_scores(key, members)
+    }
+
     fn list_push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
         self.push(key, end, element)
