@@ -4,8 +4,8 @@ mod install;
 
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
@@ -25,6 +25,7 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use bytes::Bytes;
 use conf::Storage;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::embedded::checkpoint;
 use crate::embedded::cold;
@@ -33,6 +34,7 @@ use crate::embedded::cold::lookahead::{Lookahead, Waiting};
 use crate::embedded::cold::readers::FOR_READS;
 use crate::embedded::cold::retry::Misses;
 use crate::embedded::data_dir::{DataDir, Generation};
+use crate::embedded::db::locks;
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage, unless_disk_full};
 use crate::embedded::keyspace::reader::Reader;
@@ -80,7 +82,7 @@ impl Host for Shared {
     }
 
     fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _writer = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = self.1.lock();
         work()
     }
 }
@@ -210,7 +212,7 @@ impl EmbeddedAdapter {
     fn start_sweeping(&self) {
         let (store, writer) = (Arc::clone(&self.store), Arc::clone(&self.writer));
         self.sweeper.start(move |progress, is_running| {
-            let _writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
+            let _writer = writer.lock();
             let turn = sweep_some(&store.load_full(), progress)?;
             if turn == SweepStatus::Last {
                 // Cleared under the writer lock, before another run can flush a database.
@@ -316,8 +318,8 @@ impl EmbeddedAdapter {
         self.store.load_full()
     }
 
-    fn lock_writer(&self) -> std::sync::MutexGuard<'_, Writer> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_writer(&self) -> MutexGuard<'_, Writer> {
+        locks::lock(&self.writer)
     }
 }
 

@@ -6,6 +6,7 @@ use adapter_api::error::StorageError;
 use rocksdb::{Snapshot, WriteBatch};
 
 use crate::embedded::db::commit_lock::{CommitGuard, CommitPin};
+use crate::embedded::db::locks;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, pairs};
@@ -89,9 +90,10 @@ impl Store {
 
     /// Updates the row cache with rows that were written to RocksDB. `keeps`: their values are likely to be read soon.
     fn update_cache(&self, effects: &AllEffects, keeps: bool) {
-        for (family, effects) in Family::ALL.into_iter().zip(effects).filter(|(of, _)| RowCache::covers(*of))
-        {
-            for (key, effect) in effects.unordered().filter(|(_, effect)| keeps || !effect.is_new) {
+        for family in Family::VERSIONED {
+            let cached =
+                effects[family as usize].unordered().filter(|(key, _)| RowCache::covers(family, key.bytes()));
+            for (key, effect) in cached.filter(|(_, effect)| keeps || !effect.is_new) {
                 self.row_cache.written(family, key.clone(), effect.value.as_deref().filter(|_| keeps));
             }
         }
@@ -154,6 +156,7 @@ impl Store {
             self.announce(&state);
             self.note_deadlines(&commits, &effects)?;
             self.write_sets.add(is_cleared, &ranges, &effects);
+            ranges.iter().for_each(|range| self.row_cache.deleted(range));
             self.update_cache(&effects, false);
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
             self.scan_cache.add(is_cleared, &ranges, &effects);
@@ -255,7 +258,7 @@ impl Store {
 
     fn seal(&self, _commits: &CommitGuard<'_>) -> Result<(), StorageError> {
         self.write_sealed()?;
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = locks::lock(&self.writing);
         let is_sealed = {
             let mut records = self.records_mut();
             records.seal(self.state());
@@ -269,7 +272,7 @@ impl Store {
 
     /// Writes what is sealed to the database. Readers see the same content before, during and after.
     pub(crate) fn write_sealed(&self) -> Result<(), StorageError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = locks::lock(&self.writing);
         let Some(sealed) = self.records().sealed() else { return Ok(()) };
         self.check_space()?;
         let rows = self.lock_layers().sealed.clone().unwrap_or_default();

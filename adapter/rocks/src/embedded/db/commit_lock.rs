@@ -1,6 +1,8 @@
 //! The lock under which runs become visible.
 
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use super::locks;
 
 /// Runs become visible under this lock.
 #[derive(Default)]
@@ -19,20 +21,16 @@ pub(crate) struct CommitPin<'s> {
 impl CommitLock {
     /// Waits for all readers.
     pub(crate) fn lock(&self) -> CommitGuard<'_> {
-        CommitGuard { _guard: self.0.write().unwrap_or_else(PoisonError::into_inner) }
+        CommitGuard { _guard: locks::write(&self.0) }
     }
 
     /// Waits for a commit in progress.
     pub(crate) fn pin(&self) -> CommitPin<'_> {
-        CommitPin { _guard: self.0.read().unwrap_or_else(PoisonError::into_inner) }
+        CommitPin { _guard: locks::read(&self.0) }
     }
 
     /// Returns `None` if a commit is in progress.
     pub(crate) fn try_pin(&self) -> Option<CommitPin<'_>> {
-        match self.0.try_read() {
-            Ok(guard) => Some(CommitPin { _guard: guard }),
-            Err(TryLockError::Poisoned(poisoned)) => Some(CommitPin { _guard: poisoned.into_inner() }),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.0.try_read().map(|guard| CommitPin { _guard: guard })
     }
 }

@@ -9,6 +9,7 @@
 //! | [`databases`], [`names`] | database ids, and the stored names of keys |
 //! | [`state`] | the state record: position, clock, counts |
 //! | [`commit_lock`] | the lock under which runs become visible |
+//! | [`locks`] | waiting for a lock without holding up the runtime |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
 //! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the machine |
 //! | [`disk`] | whether reads of files wait for the disk |
@@ -36,6 +37,7 @@ pub(crate) mod entries;
 mod faults;
 mod geometry;
 pub(crate) mod key_range;
+pub(crate) mod locks;
 pub(crate) mod multi_get;
 pub(crate) mod names;
 mod options;

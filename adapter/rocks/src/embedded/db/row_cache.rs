@@ -4,13 +4,16 @@
 //! no [generation](super::rows) has. Every write of such a row to RocksDB replaces or removes its entry.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use adapter_api::bytes_hash::BytesHash;
+use adapter_api::keyspace::STREAM_ENTRY;
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::schema::Family;
+use crate::embedded::db::rows::RangeDeletion;
+use crate::embedded::db::schema::{Family, split_record_key};
 
 /// Approximate memory overhead of an entry, bytes.
 const OVERHEAD: usize = 144;
@@ -21,13 +24,19 @@ const LONGEST: usize = 16 * 1024;
 const LONGEST_WRITTEN: usize = 2 * 1024;
 
 /// A cache of rows, bounded by size.
-pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight, BytesHash>);
+pub(crate) struct RowCache {
+    rows: Cache<Key, Arc<[u8]>, Weight, BytesHash>,
+    /// A part of the keys of cached elements, so that raising it invalidates them all.
+    epoch: AtomicU32,
+}
+
+type Key = (Family, u32, RowKey);
 
 #[derive(Clone)]
 struct Weight;
 
-impl Weighter<(Family, RowKey), Arc<[u8]>> for Weight {
-    fn weight(&self, (_, key): &(Family, RowKey), value: &Arc<[u8]>) -> u64 {
+impl Weighter<Key, Arc<[u8]>> for Weight {
+    fn weight(&self, (.., key): &Key, value: &Arc<[u8]>) -> u64 {
         (OVERHEAD + key.bytes().len() + value.len()) as u64
     }
 }
@@ -35,31 +44,50 @@ impl Weighter<(Family, RowKey), Arc<[u8]>> for Weight {
 impl RowCache {
     pub(crate) fn new(bytes: usize) -> Self {
         let rows = bytes / (4 * OVERHEAD);
-        Self(Cache::with(rows, bytes as u64, Weight, BytesHash::default(), DefaultLifecycle::default()))
+        let rows = Cache::with(rows, bytes as u64, Weight, BytesHash::default(), DefaultLifecycle::default());
+        Self { rows, epoch: AtomicU32::new(0) }
     }
 
-    /// Whether rows of a family are cached. Range deletions in these families cover dropped versions only, which are never
-    /// read again.
-    pub(crate) const fn covers(family: Family) -> bool {
-        matches!(family, Family::Chunks | Family::Fields | Family::Members)
+    /// Whether a row is cached. Most elements are read in order or only once, so only those are cached whose names have
+    /// the form of a Bloom filter's pages.
+    pub(crate) fn covers(family: Family, key: &[u8]) -> bool {
+        match family {
+            Family::Chunks | Family::Fields | Family::Members => true,
+            Family::Elements => matches!(split_record_key(key), Ok([STREAM_ENTRY, _, _, _, _])),
+            _ => false,
+        }
+    }
+
+    /// Invalidates the elements if a range deletion may cover a cached one of a live key. In the other families, it covers
+    /// only dropped versions, which are never read again.
+    pub(crate) fn deleted(&self, (family, from, to): &RangeDeletion) {
+        if let (Family::Elements, Ok([] | [0..=STREAM_ENTRY, ..]), Ok([STREAM_ENTRY..=u8::MAX, ..])) =
+            (family, split_record_key(from), split_record_key(to))
+        {
+            self.epoch.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn key(&self, family: Family, key: RowKey) -> Key {
+        (family, if family == Family::Elements { self.epoch.load(Ordering::Relaxed) } else { 0 }, key)
     }
 
     pub(crate) fn get(&self, family: Family, key: &RowKey) -> Option<Arc<[u8]>> {
-        self.0.get(&(family, key.clone()))
+        self.rows.get(&self.key(family, key.clone()))
     }
 
     pub(crate) fn insert(&self, family: Family, key: RowKey, value: &[u8]) {
         if value.len() <= LONGEST {
-            self.0.insert((family, key), value.into());
+            self.rows.insert(self.key(family, key), value.into());
         }
     }
 
     /// Updates or invalidates an entry after its row was written to or deleted from RocksDB.
     pub(crate) fn written(&self, family: Family, key: RowKey, value: Option<&[u8]>) {
         match value {
-            _ if !Self::covers(family) => {}
+            _ if !Self::covers(family, key.bytes()) => {}
             Some(value) if value.len() <= LONGEST_WRITTEN => self.insert(family, key, value),
-            _ => drop(self.0.remove(&(family, key))),
+            _ => drop(self.rows.remove(&self.key(family, key))),
         }
     }
 }

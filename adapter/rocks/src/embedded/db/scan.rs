@@ -59,7 +59,7 @@ impl Store {
         if let Some(effect) = layers.get(family, key) {
             return Ok(effect.value.as_deref().map(decode));
         }
-        if !RowCache::covers(family) {
+        if !RowCache::covers(family, key) {
             return self.newest(family, key, on_miss, decode);
         }
         let row = RowKey::of(key);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
+use adapter_api::blocking;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Following};
 use adapter_api::reserved::ADOPTION;
@@ -75,13 +76,13 @@ pub(crate) struct Store {
     pub(super) layers: Mutex<Layers>,
     /// The size at which the active generation should be sealed, bytes.
     pub(super) seal_rows_at: usize,
-    pub(super) row_cache: RowCache,
+    pub(crate) row_cache: RowCache,
     pub(crate) scan_cache: ScanCache,
     pub(super) write_sets: WriteSets,
     pub(super) chores: MaintenanceQueue,
     pub(super) is_compacting: AtomicBool,
     /// Held while the buffer is sealed, and while what is sealed is written.
-    pub(super) writing: Mutex<()>,
+    pub(super) writing: parking_lot::Mutex<()>,
     pub(super) tombstones: Tombstones,
     pub(super) faults: Faults,
     pub(super) geometry: Geometry,
@@ -222,7 +223,7 @@ impl Store {
             write_sets: WriteSets::default(),
             chores: MaintenanceQueue::default(),
             is_compacting: AtomicBool::new(false),
-            writing: Mutex::default(),
+            writing: parking_lot::Mutex::default(),
             tombstones: Tombstones::default(),
             faults: Faults::default(),
             geometry,
@@ -356,7 +357,8 @@ impl Store {
 
     /// Writes effects that no reader can find before a later commit.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        let written = self.db.write_opt(batch, &self.writes).map_err(self.faults.record("write a batch"));
+        let written =
+            blocking(|| self.db.write_opt(batch, &self.writes)).map_err(self.faults.record("write a batch"));
         if written.is_err() {
             self.tombstones.forget();
         }
@@ -399,7 +401,7 @@ impl Store {
         let families: Vec<&&ColumnFamily> = families.iter().collect();
         let mut options = FlushOptions::default();
         options.set_wait(wait);
-        match self.db.flush_cfs_opt(&families, &options) {
+        match blocking(|| self.db.flush_cfs_opt(&families, &options)) {
             // During a write stop, RocksDB accepts only a flush that waits.
             Err(stop) if !wait && stop.kind() == ErrorKind::TryAgain => self.flush_buffers(true),
             flushed => flushed.map_err(self.faults.record("flush")),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
+mod bulk;
 mod churn;
 mod cold;
 mod databases;
@@ -14,6 +15,7 @@ mod record_cache;
 mod removals;
 mod speculation;
 mod staging;
+mod stalls;
 mod streams;
 mod throughput;
 
