@@ -144,7 +144,7 @@ node: deps-test-all
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
 	  cp tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json; }
 
-# The Redis 8 and Valkey 9 that the tests start.
+# The Redis 8, Valkey 9 and Kvrocks that the tests start.
 .PHONY: servers
 servers:
 	@scripts/install-servers

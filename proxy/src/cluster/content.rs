@@ -7,7 +7,7 @@ use raft::status::MemberStatus;
 use raft::types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::respondent::{Topic, ask_each};
+use super::respondent::{Topic, ask_reachable};
 use crate::local_commands::info::key_count;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -30,10 +30,6 @@ impl Content {
 
     /// Of those members that have answered a status request, and are of this release or a later one.
     pub(crate) async fn of_members(handle: &Handle, members: &[MemberStatus]) -> BTreeMap<NodeId, Self> {
-        let own = handle.status().id;
-        let others = members.iter().filter(|member| member.id != own && member.node.is_some());
-        let mut all = ask_each(handle, others.map(|member| member.id).collect(), Topic::Content).await;
-        all.insert(own, Self::of(handle).await);
-        all
+        ask_reachable(handle, members, Topic::Content, Self::of(handle).await).await
     }
 }

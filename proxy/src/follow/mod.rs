@@ -28,6 +28,7 @@ use adapter::command::follow;
 use raft::proxies::LeaderPlace;
 use tokio::task::JoinSet;
 
+pub(crate) use self::selected::key_of_other_type;
 use crate::shared::Shared;
 
 /// How often the leader looks for changes that were made through another node.

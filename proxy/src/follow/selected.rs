@@ -5,15 +5,19 @@ use adapter::command::selection::Selection;
 use adapter::rdb::{SkippedKey, shown};
 use bytes::Bytes;
 
+/// The key of an unknown command, if it belongs to a module or to arrays. These have their key first.
+pub(crate) fn key_of_other_type(args: &[Bytes]) -> Option<&Bytes> {
+    let [name, key, ..] = args else { return None };
+    (name.contains(&b'.') || name.to_ascii_lowercase().starts_with(b"ar")).then_some(key)
+}
+
 /// What remains of a command; empty if nothing does.
 pub(super) fn narrow(selection: &Selection, database: u8, args: Vec<Bytes>) -> Result<Vec<Bytes>, String> {
     let Some(name) = args.first().filter(|_| *selection != Selection::default()) else { return Ok(args) };
     if command::lookup(name).is_none() {
-        // The commands of modules and of arrays have their key first.
-        let is_of_other_type = name.contains(&b'.') || name.to_ascii_lowercase().starts_with(b"ar");
-        let is_left_out =
-            args.get(1).is_some_and(|key| selection.skips_unsupported || !selection.selects(key));
-        return Ok(if is_of_other_type && is_left_out { Vec::new() } else { args });
+        let is_left_out = key_of_other_type(&args)
+            .is_some_and(|key| selection.skips_unsupported || !selection.selects(key));
+        return Ok(if is_left_out { Vec::new() } else { args });
     }
     let call: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
     let spec = command::follow::check(&call)?;

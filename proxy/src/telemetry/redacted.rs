@@ -39,6 +39,9 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
     if arg::is(name, "auth") {
         return hide(args, 1..args.len());
     }
+    if arg::is(name, "raft.follow") && args.get(1).is_some_and(|word| arg::is(word, "replace")) {
+        return hide(args, 4..args.len());
+    }
     if arg::is(name, "hello") || arg::is(name, "raft.follow") {
         // AUTH may be repeated, and a client name may also be `auth`.
         let options = (1..args.len()).filter(|index| arg::is(args[*index], "auth"));

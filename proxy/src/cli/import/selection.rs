@@ -1,8 +1,9 @@
 //! Which keys are imported, and into which databases.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use adapter::command;
+use adapter::command::arg::parse_i64;
 use adapter::command::selection::{NOT_SELECTABLE, Selection, names_database};
 use adapter::rdb::{SkippedKey, shown};
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::source::borrowed;
 use super::survey::describe;
+use crate::follow::key_of_other_type;
 
 const REWRITE: &str = "import an RDB file instead, or run BGREWRITEAOF first";
 
@@ -21,7 +23,10 @@ pub(super) struct Selector<'s> {
     pub(super) shard: u32,
     /// By the hash of its target, the shard and the database that each key comes from. Filled only if keys can collide.
     sources: HashMap<[u8; 16], (u32, u8)>,
-    skipped_names: HashSet<Bytes>,
+    /// The skipped keys that have not been deleted since.
+    skipped_names: HashSet<(u8, Bytes)>,
+    /// How often each unknown command was skipped, other than those of skipped keys.
+    pub(super) unknown: BTreeMap<String, u64>,
     pub(super) skipped: Vec<SkippedKey>,
     /// With patterns, the keys of RDB files and the commands of AOFs that match them.
     pub(super) matches: [u64; 2],
@@ -37,6 +42,7 @@ impl<'s> Selector<'s> {
             shard: 0,
             sources: HashMap::new(),
             skipped_names: HashSet::new(),
+            unknown: BTreeMap::new(),
             skipped: Vec::new(),
             matches: [0; 2],
             last_match: None,
@@ -55,8 +61,25 @@ impl<'s> Selector<'s> {
                 "key {key} of database {database} {reason}, which is not supported; --skip-unsupported leaves it out"
             ));
         }
-        self.skipped_names.insert(key.clone());
-        self.skipped.push(skipped);
+        if self.skipped_names.insert((*database, key.clone())) {
+            self.skipped.push(skipped);
+        }
+        Ok(())
+    }
+
+    fn skip_unknown(&mut self, database: u8, args: &[Bytes]) -> Result<(), String> {
+        let name = shown(&args[0]);
+        // A search index is no key.
+        match key_of_other_type(args).filter(|_| !args[0].to_ascii_lowercase().starts_with(b"ft.")) {
+            Some(key) if !self.selection.selects(key) => {}
+            _ if !self.selection.skips_unsupported => {
+                return Err(format!("unknown command {name}; --skip-unsupported leaves it out"));
+            }
+            Some(key) => {
+                self.skip(SkippedKey { database, key: key.clone(), reason: format!("is written by {name}") })?
+            }
+            None => *self.unknown.entry(name.to_ascii_uppercase()).or_default() += 1,
+        }
         Ok(())
     }
 
@@ -67,10 +90,13 @@ impl<'s> Selector<'s> {
         args: Vec<Bytes>,
         is_logged: bool,
     ) -> Result<Option<(u8, Vec<Bytes>)>, String> {
+        if is_logged && command::by_full_name(&args[0]).is_none() {
+            return self.skip_unknown(database, &args).map(|()| None);
+        }
         let merges = self.shards.len() > 1 || !self.selection.databases.is_empty();
         let omits = self.selection.has_patterns() || !self.skipped.is_empty();
         let target = self.selection.target(database);
-        // The survey reports an unknown command.
+        // The survey reports a malformed command.
         let Some(spec) = (merges || omits).then(|| command::resolve(&borrowed(&args)).ok()).flatten() else {
             return Ok(Some((target, args)));
         };
@@ -82,8 +108,26 @@ impl<'s> Selector<'s> {
         let keys = spec.key_indices(&call);
         let selected: Vec<usize> =
             keys.iter().copied().filter(|at| self.selection.selects(call[*at])).collect();
-        if is_logged && selected.iter().any(|at| self.skipped_names.contains(call[*at])) {
-            return refuse("uses a skipped key");
+        let mut names = selected.iter().filter(|_| is_logged).map(|at| (database, args[*at].clone()));
+        match spec.name {
+            "del" | "unlink" => {
+                for name in names {
+                    self.skipped_names.remove(&name);
+                }
+            }
+            // These do nothing to a missing key.
+            "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" => {}
+            "flushall" => self.skipped_names.clear(),
+            "flushdb" => self.skipped_names.retain(|(of, _)| *of != database),
+            "swapdb" => {
+                let pair = [call[1], call[2]]
+                    .map(|text| parse_i64(text).and_then(|number| u8::try_from(number).ok()));
+                let swapped =
+                    |of| pair.iter().position(|it| *it == Some(of)).and_then(|at| pair[1 - at]).unwrap_or(of);
+                self.skipped_names = self.skipped_names.drain().map(|(of, key)| (swapped(of), key)).collect();
+            }
+            _ if names.any(|name| self.skipped_names.contains(&name)) => return refuse("uses a skipped key"),
+            _ => {}
         }
         if let Some(key) = selected.first().map(|at| (database, args[*at].clone())) {
             let is_new = is_logged || self.last_match.replace(key.clone()) != Some(key);

@@ -127,6 +127,10 @@ impl Source {
             shard.iter().zip(1..).try_for_each(|(part, number)| pass.part(part, number == shard.len(), &bar))
         });
         bar.finish_and_clear();
+        let unknown = pass.selector.unknown.iter();
+        pass.contents.ignored.extend(unknown.map(|(name, count)| {
+            format!("{count} calls of the unknown command {name}, whose changes will be missing")
+        }));
         let matches = self.options.selection.has_patterns().then_some(pass.selector.matches);
         read.map(|()| Contents { matches, skipped: pass.selector.skipped, ..pass.contents })
     }

@@ -73,9 +73,6 @@ fn text(stop: Stop) -> String {
 
 /// Accepts what a server writes to an AOF. A file must not administer the cluster.
 fn admit(args: &[&[u8]]) -> Result<&'static Spec, String> {
-    if command::by_full_name(args[0]).is_none() {
-        return Err(format!("unknown command {}", shown(args[0])));
-    }
     let spec = command::resolve(args).map_err(text)?;
     let writes = match spec.handler {
         Handler::Write(_) => spec.group != Group::Sessions,

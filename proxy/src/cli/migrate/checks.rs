@@ -1,5 +1,6 @@
 //! Preflight checks for a migration, which run before anything changes.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use adapter::command::follow::VERSION;
@@ -7,7 +8,7 @@ use clap::ArgMatches;
 
 use super::fence::Fence;
 use super::server::{Info, Server};
-use super::{Migration, replication, sources};
+use super::{Migration, dialect, replication, sources};
 use crate::cli::Failure;
 use crate::resp::client::Value;
 
@@ -22,6 +23,8 @@ const ADVISED_SKEW_MS: i64 = 1000;
 
 /// The migration strategy that the checks selected.
 pub(super) struct Plan {
+    /// About how many keys are copied.
+    pub(super) keys: u64,
     pub(super) uses_psync: bool,
     /// The target follows these sources already.
     pub(super) is_resumed: bool,
@@ -69,10 +72,18 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
     }
     let is_resumed = replication::follows(&target, &migration.sources);
     let erases = !is_resumed && target_is_used(&mut report, migration, &target, args.get_flag("replace"))?;
-    databases(&mut report, migration, &infos)?;
+    mode(&report, migration.sources.is_cluster(), &target);
     memory(&report, &mut migration.target, &infos)?;
     extras(&mut report, migration)?;
     let uses_psync = method(&mut report, migration, args)?;
+    migration.selected.is_by_type = !uses_psync && !migration.dialect.has_dump;
+    let counts = if migration.selected.is_by_type {
+        count_keys(&mut report, migration)?
+    } else {
+        sources::counts(&infos, "keys")
+    };
+    let keys = counts.values().sum();
+    databases(&mut report, migration, counts)?;
     if uses_psync {
         migration.sources.servers.iter_mut().try_for_each(|source| buffers(&report, source))?;
         // A standalone node reports 0, and has every feature.
@@ -97,20 +108,14 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
         report.ok("cut-over", fence.plan());
     }
     report.result()?;
-    Ok(Plan { uses_psync, is_resumed, erases, can_pause, fence })
+    Ok(Plan { keys, uses_psync, is_resumed, erases, can_pause, fence })
 }
 
 fn versions(report: &mut Report, migration: &Migration, infos: &[Info], target: &Info) {
     for (source, info) in migration.sources.servers.iter().zip(infos) {
-        let (address, redis) = (source.address(), info.text("redis_version"));
-        let product = match info.text("valkey_version") {
-            "" => format!("Redis {redis}"),
-            valkey => format!("Valkey {valkey}"),
-        };
+        let (address, (product, version)) = (source.address(), dialect::product(info));
         let is_target = |name: &str| !info.text(name).is_empty() && info.text(name) == target.text(name);
-        if redis.split('.').next().and_then(|major| major.parse().ok()).unwrap_or(0) < 7 {
-            report.fail("source", format!("{address} is {product}; before 7.0, use raft-proxy import"));
-        } else if is_target("run_id") || is_target("raft_cluster_id") {
+        if is_target("run_id") || is_target("raft_cluster_id") {
             report.fail("source", format!("{address} is the target itself"));
         } else if info.text("role") != "master" {
             report.fail(
@@ -118,8 +123,9 @@ fn versions(report: &mut Report, migration: &Migration, infos: &[Info], target: 
                 format!("{address} is a replica; name its primary, whose writes can be paused"),
             );
         } else {
-            report
-                .ok("source", format!("{address} is {product} and uses {}", info.text("used_memory_human")));
+            let used = info.text("used_memory_human");
+            let uses = if used.is_empty() { "" } else { " and uses " };
+            report.ok("source", format!("{address} is {product} {version}{uses}{used}"));
         }
     }
     let address = migration.target.address();
@@ -154,12 +160,38 @@ fn target_is_used(
     Ok(is_used)
 }
 
+/// Some clients add hash tags to their key names in cluster mode, and would no longer find their data.
+fn mode(report: &Report, is_cluster: bool, target: &Info) {
+    let text = match (is_cluster, target.text("redis_mode") == "cluster") {
+        (false, true) => {
+            "clients will see cluster mode, in which some change their key names; set listen.redis_mode = \"standalone\" on every node"
+        }
+        (true, false) => {
+            "clients will no longer see cluster mode, which needs a cluster with listen.redis_mode = \"auto\""
+        }
+        _ => return report.ok("mode", format!("{} on both sides", target.text("redis_mode"))),
+    };
+    report.warn("mode", text);
+}
+
+/// Counts the selected keys by a scan, which also finds those that cannot be copied by type.
+fn count_keys(report: &mut Report, migration: &mut Migration) -> Result<BTreeMap<u64, u64>, Failure> {
+    let mut counts = BTreeMap::new();
+    for place in migration.places()? {
+        let scanned = migration.scan(place, |_, _, keys| {
+            *counts.entry(place.database).or_default() += keys.len() as u64;
+            Ok(())
+        });
+        scanned.unwrap_or_else(|failure| report.fail("keys", failure));
+    }
+    Ok(counts)
+}
+
 fn databases(
     report: &mut Report,
     Migration { target, selected, .. }: &mut Migration,
-    infos: &[Info],
+    counts: BTreeMap<u64, u64>,
 ) -> Result<(), Failure> {
-    let counts = sources::counts(infos, "keys");
     for database in counts.keys().filter_map(|number| u8::try_from(*number).ok()) {
         if let Some(other) = selected.selection.merged_with(database) {
             report.fail(
@@ -256,8 +288,12 @@ fn clock_ms(server: &mut Server) -> Result<Option<i64>, Failure> {
 /// Whether `PSYNC` is used.
 fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> Result<bool, Failure> {
     let asked = args.get_one::<String>("method").map_or("auto", String::as_str);
-    let mut refusal = (asked == "scan").then(|| "as requested".to_owned());
-    for source in migration.sources.servers.iter_mut().filter(|_| asked != "scan") {
+    let mut refusal = match asked {
+        "scan" => Some("as requested".to_owned()),
+        _ => (!migration.dialect.is_recent).then(|| "PSYNC needs Redis 7 or Valkey".to_owned()),
+    };
+    let may_follow = refusal.is_none();
+    for source in migration.sources.servers.iter_mut().filter(|_| may_follow) {
         // A server that permits the command rejects the offset, and starts nothing.
         match source.sibling(source.address())?.try_call(&["PSYNC", "?", "probe"])? {
             Value::Error(error) if !error.contains("not an integer") => {
@@ -270,7 +306,8 @@ fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> 
         None => report.ok("method", "PSYNC"),
         Some(reason) if asked == "psync" => report.fail("method", reason),
         Some(reason) => {
-            report.warn("method", format!("SCAN and DUMP ({reason}). {}", super::scan::CAVEAT));
+            let reads = if migration.dialect.has_dump { "DUMP" } else { "the commands of each type" };
+            report.warn("method", format!("SCAN and {reads} ({reason}). {}", super::scan::CAVEAT));
             let is_unattended = args.get_flag("yes") && !args.get_flag("no-cutover");
             if is_unattended && !args.get_flag("writers-stopped") {
                 report.fail("method", "stop the source's writers, then pass --writers-stopped");

@@ -1,15 +1,17 @@
 //! Compares the contents of the sources and the target while the sources take writes.
 //!
 //! A key that differs may only have changed between the two reads. It is read again in later rounds, and counts as
-//! different if it never matches and never changes on its source.
+//! different if it never matches and never changes on its source. A target that follows then gets a new copy of it.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::dialect::Dialect;
 use super::fingerprint::{self, Fingerprint};
-use super::{Migration, replication};
+use super::walk::Place;
+use super::{Migration, replication, scan};
 use crate::cli::Failure;
 use crate::resp::client::Value;
 
@@ -24,48 +26,71 @@ const SHOWN_KEYS: usize = 10;
 const REPORT: Duration = Duration::from_secs(5);
 
 /// A key that has not matched yet.
+#[derive(Clone)]
 pub(super) struct Suspect {
-    source: usize,
-    database: u64,
+    place: Place,
     key: Bytes,
     /// The key's latest fingerprint on its source.
     print: Fingerprint,
     has_changed: bool,
 }
 
-/// Compares the functions and all keys of the sources. Returns the keys that change too often to be compared.
-pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Vec<Suspect>, Failure> {
-    let has_field_ttls = has_field_ttls(migration)?;
-    let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
-    for (source, info) in migration.sources.infos(&["keyspace"])?.iter().enumerate() {
-        for database in info.counts("keys").into_keys() {
-            let mut cursor = Some("0".to_owned());
-            while let Some(at) = cursor {
-                migration.sources.servers[source].database = database;
-                let keys;
-                (keys, cursor) = migration.selected.scan(&mut migration.sources.servers[source], &at)?;
-                compared += keys.len();
-                let new = |key| Suspect {
-                    source,
-                    database,
-                    key,
-                    print: Fingerprint::default(),
-                    has_changed: false,
-                };
-                let mut batch: Vec<Suspect> = keys.into_iter().map(new).collect();
-                read_sources(migration, &mut batch, has_field_ttls)?;
-                batch.iter_mut().for_each(|suspect| suspect.has_changed = false);
-                suspects.extend(unmatched(migration, batch, has_field_ttls)?);
-                if reported.elapsed() >= REPORT {
-                    println!("Comparing: {compared} keys so far");
-                    reported = Instant::now();
-                }
-            }
-        }
+impl Suspect {
+    pub(super) fn new(place: Place, key: Bytes) -> Self {
+        Self { place, key, print: Fingerprint::default(), has_changed: false }
     }
+}
+
+/// The keys that change too often to be compared while the sources take writes.
+#[derive(Default)]
+pub(super) struct Unsettled {
+    pub(super) busy: Vec<Suspect>,
+    /// These were copied again, which may have raced with a write.
+    pub(super) copied: Vec<Suspect>,
+}
+
+/// Compares the functions and all keys of the sources.
+pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unsettled, Failure> {
+    let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
+    migration.walk(|migration, place, keys| {
+        compared += keys.len();
+        let mut batch: Vec<Suspect> = keys.into_iter().map(|key| Suspect::new(place, key)).collect();
+        read_sources(migration, &mut batch)?;
+        batch.iter_mut().for_each(|suspect| suspect.has_changed = false);
+        suspects.extend(unmatched(migration, batch)?);
+        if reported.elapsed() >= REPORT {
+            println!("Comparing: {compared} keys so far");
+            reported = Instant::now();
+        }
+        Ok(())
+    })?;
+    let mut unsettled =
+        Unsettled { busy: settle(migration, &mut suspects, is_following)?, copied: Vec::new() };
+    if is_following {
+        copy_again(migration, &suspects)?;
+        unsettled.copied = settle(migration, &mut suspects, true)?;
+    } else {
+        suspects.append(&mut unsettled.busy);
+    }
+    fail_on(&suspects)?;
+    // While the target follows, libraries may change too, so the cut-over compares them.
+    if !is_following {
+        libraries(migration)?;
+    }
+    let busy = unsettled.busy.len() + unsettled.copied.len();
+    println!("Compared {compared} keys: none differs, and {busy} change too often to tell.");
+    Ok(unsettled)
+}
+
+/// Leaves only the different keys in `suspects`, and returns the busy ones.
+fn settle(
+    migration: &mut Migration,
+    suspects: &mut Vec<Suspect>,
+    is_following: bool,
+) -> Result<Vec<Suspect>, Failure> {
     let mut busy = Vec::new();
     for round in 0..=ROUNDS {
-        read_sources(migration, &mut suspects, has_field_ttls)?;
+        read_sources(migration, suspects)?;
         if round >= BUSY_ROUNDS {
             busy.extend(suspects.extract_if(.., |suspect| suspect.has_changed));
         }
@@ -75,55 +100,64 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Vec<S
         if is_following {
             replication::catch_up(migration)?;
         }
-        suspects = unmatched(migration, suspects, has_field_ttls)?;
+        *suspects = unmatched(migration, std::mem::take(suspects))?;
         sleep(BETWEEN_ROUNDS);
     }
-    if !is_following {
-        suspects.append(&mut busy);
-    }
-    fail_on(&suspects.iter().collect::<Vec<_>>())?;
-    // While the target follows, libraries may change too, so the cut-over compares them.
-    if !is_following {
-        libraries(migration)?;
-    }
-    println!("Compared {compared} keys: none differs, and {} change too often to tell.", busy.len());
     Ok(busy)
 }
 
-/// Compares keys while the sources take no writes, until the deadline. Returns how many it has compared.
-pub(super) fn paused(
-    migration: &mut Migration,
-    busy: &[Suspect],
-    deadline: Instant,
-) -> Result<usize, Failure> {
-    libraries(migration)?;
-    let (has_field_ttls, mut compared) = (has_field_ttls(migration)?, 0);
-    for batch in batches(busy) {
-        let (keys, source) = (keys_of(batch), &mut migration.sources.servers[batch[0].source]);
-        (source.database, migration.target.database) =
-            (batch[0].database, migration.selected.target(batch[0].database));
-        let Some(theirs) = fingerprint::of(source, &keys, has_field_ttls, Some(deadline))? else { break };
-        let Some(ours) = fingerprint::of(&mut migration.target, &keys, has_field_ttls, Some(deadline))?
-        else {
-            break;
-        };
-        // Time does not pause: fields expire on both sides, so a key with a difference is read once more.
-        let mut different = Vec::new();
-        for ((suspect, theirs), ours) in batch.iter().zip(theirs).zip(ours) {
-            let key = std::slice::from_ref(&suspect.key);
-            if !agree(&theirs, &ours)
-                && fingerprint::of(source, key, has_field_ttls, None)? == Some(vec![theirs])
-            {
-                different.push(suspect);
-            }
+/// Replaces keys on a target that follows. The caller must compare them afterwards.
+pub(super) fn copy_again(migration: &mut Migration, different: &[Suspect]) -> Result<(), Failure> {
+    let dialect = migration.dialect;
+    for Suspect { place, key, .. } in different {
+        if !dialect.has_dump {
+            println!("The source forbids DUMP, so no key can be copied again.");
+            return fail_on(different);
         }
-        fail_on(&different)?;
-        compared += batch.len();
+        let dumped = scan::dump(migration.at(*place).0, std::slice::from_ref(key), dialect)?.pop().flatten();
+        // Otherwise the target could apply a write again that the payload includes.
+        replication::catch_up(migration)?;
+        let start = [
+            "RAFT.FOLLOW".into(),
+            "REPLACE".into(),
+            migration.target.database.to_string().into(),
+            key.clone(),
+        ];
+        let call: Vec<Bytes> = start.into_iter().chain(dumped.into_iter().flatten()).collect();
+        if let Value::Error(error) = migration.target.try_call(&call)? {
+            println!("{}", migration.target.refusal(b"RAFT.FOLLOW REPLACE", &error));
+            return fail_on(different);
+        }
+        println!("Copied again: \"{}\" in database {}", key.escape_ascii(), place.database);
     }
-    Ok(compared)
+    Ok(())
 }
 
-fn libraries(migration: &mut Migration) -> Result<(), Failure> {
+/// Compares keys while the sources take no writes, until the deadline. Returns how many, and those that differ.
+pub(super) fn paused(
+    migration: &mut Migration,
+    suspects: &[Suspect],
+    deadline: Option<Instant>,
+) -> Result<(usize, Vec<Suspect>), Failure> {
+    let (dialect, mut compared, mut different) = (migration.dialect, 0, Vec::new());
+    for batch in batches(suspects) {
+        let (keys, (source, target)) = (keys_of(batch), migration.at(batch[0].place));
+        let Some(theirs) = fingerprint::of(source, &keys, dialect, deadline)? else { break };
+        let Some(ours) = fingerprint::of(target, &keys, dialect, deadline)? else { break };
+        // Time does not pause: fields expire on both sides, so a key with a difference is read once more.
+        for ((Suspect { place, key, .. }, theirs), ours) in batch.iter().zip(theirs).zip(ours) {
+            let mut again = || fingerprint::of(source, std::slice::from_ref(key), dialect, None);
+            if !agree(&theirs, &ours, dialect) && again()?.is_some_and(|now| now[0].matches(&theirs, dialect))
+            {
+                different.push(Suspect::new(*place, key.clone()));
+            }
+        }
+        compared += batch.len();
+    }
+    Ok((compared, different))
+}
+
+pub(super) fn libraries(migration: &mut Migration) -> Result<(), Failure> {
     match migration.sources.servers[0].libraries()?.zip(migration.target.libraries()?) {
         Some((theirs, ours)) if theirs != ours => {
             Err(Failure::Unhealthy("the function libraries differ".to_owned()))
@@ -132,68 +166,57 @@ fn libraries(migration: &mut Migration) -> Result<(), Failure> {
     }
 }
 
-fn has_field_ttls(migration: &mut Migration) -> Result<bool, Failure> {
-    let reply = migration.sources.servers[0].try_call(&["HPEXPIRETIME"])?;
-    Ok(matches!(reply, Value::Error(error) if error.contains("wrong number")))
-}
-
 /// Runs of keys with the same source and database.
 fn batches(suspects: &[Suspect]) -> impl Iterator<Item = &[Suspect]> {
-    let runs = suspects.chunk_by(|one, next| (one.source, one.database) == (next.source, next.database));
-    runs.flat_map(|run| run.chunks(BATCH))
+    suspects.chunk_by(|one, next| one.place == next.place).flat_map(|run| run.chunks(BATCH))
 }
 
 fn keys_of(batch: &[Suspect]) -> Vec<Bytes> {
     batch.iter().map(|suspect| suspect.key.clone()).collect()
 }
 
-fn read_sources(
-    migration: &mut Migration,
-    suspects: &mut [Suspect],
-    has_field_ttls: bool,
-) -> Result<(), Failure> {
-    let mut prints = Vec::with_capacity(suspects.len());
+fn read_sources(migration: &mut Migration, suspects: &mut [Suspect]) -> Result<(), Failure> {
+    let (dialect, mut prints) = (migration.dialect, Vec::with_capacity(suspects.len()));
     for batch in batches(suspects) {
-        let source = &mut migration.sources.servers[batch[0].source];
-        source.database = batch[0].database;
-        prints.extend(fingerprint::of(source, &keys_of(batch), has_field_ttls, None)?.unwrap_or_default());
+        prints.extend(
+            fingerprint::of(migration.at(batch[0].place).0, &keys_of(batch), dialect, None)?
+                .unwrap_or_default(),
+        );
     }
     for (suspect, print) in suspects.iter_mut().zip(prints) {
-        suspect.has_changed |= print != suspect.print;
+        suspect.has_changed |= !print.matches(&suspect.print, dialect);
         suspect.print = print;
     }
     Ok(())
 }
 
 /// The keys whose fingerprint on the target differs from their latest one on the source.
-fn unmatched(
-    migration: &mut Migration,
-    suspects: Vec<Suspect>,
-    has_field_ttls: bool,
-) -> Result<Vec<Suspect>, Failure> {
-    let mut prints = Vec::with_capacity(suspects.len());
+fn unmatched(migration: &mut Migration, suspects: Vec<Suspect>) -> Result<Vec<Suspect>, Failure> {
+    let (dialect, mut prints) = (migration.dialect, Vec::with_capacity(suspects.len()));
     for batch in batches(&suspects) {
-        migration.target.database = migration.selected.target(batch[0].database);
         prints.extend(
-            fingerprint::of(&mut migration.target, &keys_of(batch), has_field_ttls, None)?
+            fingerprint::of(migration.at(batch[0].place).1, &keys_of(batch), dialect, None)?
                 .unwrap_or_default(),
         );
     }
     let pairs = suspects.into_iter().zip(prints);
-    Ok(pairs.filter(|(suspect, ours)| !agree(&suspect.print, ours)).map(|(suspect, _)| suspect).collect())
+    Ok(pairs
+        .filter(|(suspect, ours)| !agree(&suspect.print, ours, dialect))
+        .map(|(suspect, _)| suspect)
+        .collect())
 }
 
-fn agree(theirs: &Fingerprint, ours: &Fingerprint) -> bool {
+fn agree(theirs: &Fingerprint, ours: &Fingerprint, dialect: Dialect) -> bool {
     let soon = adapter::clock::unix_time().as_millis() + EXPIRING_MS;
     let is_gone = |print: &Fingerprint| print.kind == "none" || print.deadline == -2;
     let is_going =
         |print: &Fingerprint| is_gone(print) || u128::try_from(print.deadline).is_ok_and(|at| at <= soon);
-    theirs == ours || is_gone(theirs) && is_going(ours) || is_gone(ours) && is_going(theirs)
+    theirs.matches(ours, dialect) || is_gone(theirs) && is_going(ours) || is_gone(ours) && is_going(theirs)
 }
 
-fn fail_on(different: &[&Suspect]) -> Result<(), Failure> {
-    for Suspect { database, key, .. } in different.iter().take(SHOWN_KEYS) {
-        println!("Different: \"{}\" in database {database}", key.escape_ascii());
+pub(super) fn fail_on(different: &[Suspect]) -> Result<(), Failure> {
+    for Suspect { place, key, .. } in different.iter().take(SHOWN_KEYS) {
+        println!("Different: \"{}\" in database {}", key.escape_ascii(), place.database);
     }
     match different.len() {
         0 => Ok(()),
@@ -213,19 +236,25 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_key_differs_only_after_the_last_round() {
-        for lag in ROUNDS - 1..=ROUNDS + 1 {
-            let busy = all(&mut migration(changing(1, 0), changing(2, lag)), true);
+    fn a_quiet_key_is_copied_after_the_last_round_and_fails_if_it_still_differs() {
+        for lag in [ROUNDS, ROUNDS + 1, 2 * ROUNDS, 2 * ROUNDS + 1] {
+            let (mut lagging, (record, commands)) = (changing(2, lag), std::sync::mpsc::channel());
+            let target = move |command: &str| record.send(command.to_owned()).ok().and(lagging(command));
+            let found = all(&mut migration(changing(1, 0), target), true);
             let differs = Err("1 keys differ between the source and the target".to_owned());
-            let expected = if lag <= ROUNDS { Ok(0) } else { differs };
-            assert_eq!(busy.map(|busy| busy.len()).map_err(|error| error.to_string()), expected);
+            let expected = if lag <= 2 * ROUNDS { Ok(0) } else { differs };
+            assert_eq!(found.map(|found| found.busy.len()).map_err(|error| error.to_string()), expected);
+            assert_eq!(
+                commands.try_iter().any(|command| command == "RAFT.FOLLOW REPLACE 0 k 9 OK"),
+                lag > ROUNDS
+            );
         }
     }
 
     #[test]
     fn a_changing_key_is_left_to_the_cut_over_only_after_its_last_round() {
         for lag in BUSY_ROUNDS - 1..=BUSY_ROUNDS + 1 {
-            let busy = all(&mut migration(changing(1, 1), changing(2, lag)), true).unwrap();
+            let busy = all(&mut migration(changing(1, 1), changing(2, lag)), true).unwrap().busy;
             assert_eq!(busy.len(), usize::from(lag > BUSY_ROUNDS));
         }
     }

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::checks::Plan;
-use super::compare::{self, Suspect};
 use super::fence::Fence;
+use super::last_check::LastCheck;
 use super::{Migration, replication, sources};
 use crate::cli::Failure;
 
@@ -18,21 +18,21 @@ pub(super) fn close_enough(max_pause: Duration) -> Duration {
 pub(super) fn run(
     migration: &mut Migration,
     plan: &Plan,
-    busy: &[Suspect],
+    check: &mut LastCheck,
     max_pause: Duration,
 ) -> Result<(), Failure> {
     for _ in 0..ATTEMPTS {
         replication::wait_until_close(migration, close_enough(max_pause))?;
         migration.sources.check_slots()?;
         let began = Instant::now();
-        let verified = if plan.can_pause { verify(migration, busy, began, max_pause) } else { Ok(Some(0)) };
+        let verified = if plan.can_pause { verify(migration, check, began, max_pause) } else { Ok(Some(0)) };
         let Ok(Some(compared)) = verified else {
             unpause(migration)?;
             verified?;
             println!("The cut-over was too slow and is abandoned. The source takes writes again.");
             continue;
         };
-        take_over(migration, plan).inspect_err(|_| {
+        take_over(migration, plan, check).inspect_err(|_| {
             eprintln!(
                 "The cut-over did not finish, and the source may be fenced. {}",
                 plan.fence.description()
@@ -46,6 +46,7 @@ pub(super) fn run(
             // If this fails, the pause times out.
             let _ = unpause(migration);
         }
+        let busy = &check.unsettled.busy;
         if !busy.is_empty() {
             println!("Compared {compared} of the {} busy keys during the pause: none differs.", busy.len());
         }
@@ -59,7 +60,7 @@ pub(super) fn run(
 /// compared, or none if too little of the pause is left for the rest.
 fn verify(
     migration: &mut Migration,
-    busy: &[Suspect],
+    check: &mut LastCheck,
     began: Instant,
     max_pause: Duration,
 ) -> Result<Option<usize>, Failure> {
@@ -74,19 +75,22 @@ fn verify(
     // Neither side removes expired keys now, and both count them.
     let (theirs, ours) = (migration.selected.mapped(sources::counts(&infos, "keys")), target.counts("keys"));
     let verified = match theirs == ours || migration.selected.omits_keys() {
-        true => compare::paused(migration, busy, half.min(Instant::now() + max_pause / 8)),
+        true => check.run(migration, half.min(Instant::now() + max_pause / 8), Some(latest)),
         false => Err(Failure::Unhealthy(format!(
             "keys by database: {theirs:?} on the source, {ours:?} on the target"
         ))),
     };
     // After the pause, a difference proves nothing.
-    if Instant::now() >= latest { Ok(None) } else { verified.map(Some) }
+    if Instant::now() >= latest { Ok(None) } else { verified }
 }
 
-fn take_over(migration: &mut Migration, plan: &Plan) -> Result<(), Failure> {
+fn take_over(migration: &mut Migration, plan: &Plan, check: &mut LastCheck) -> Result<(), Failure> {
     plan.fence.raise(&mut migration.sources)?;
     // Nothing is lost even if the pause has ended early: no write follows the fence.
     replication::catch_up(migration)?;
+    if !plan.can_pause {
+        check.run(migration, Instant::now(), None)?;
+    }
     migration.sources.check_slots()?;
     let infos = migration.sources.infos(&["replication", "keyspace"])?;
     if infos.iter().any(|info| info.text("role") != "master") {
@@ -131,13 +135,16 @@ mod tests {
                 .then(|| info("master_repl_offset:1"))
         };
         let plan = Plan {
+            keys: 1,
             uses_psync: true,
             is_resumed: false,
             erases: false,
             can_pause: true,
             fence: Fence::Refuse,
         };
-        let is_done = run(&mut migration(source, |_| None), &plan, &[], Duration::from_secs(4)).is_ok();
+        let is_done =
+            run(&mut migration(source, |_| None), &plan, &mut LastCheck::default(), Duration::from_secs(4))
+                .is_ok();
         let commands: Vec<String> = commands.try_iter().collect();
         assert_eq!(commands.iter().any(|command| command.starts_with("CONFIG SET")), is_done, "the fence");
         assert_eq!(commands.last().unwrap(), "CLIENT UNPAUSE");

@@ -1,8 +1,17 @@
 //! A migration between two scripted servers.
 
+use super::dialect::Dialect;
 use super::selected::Selected;
 use super::{Login, Migration, Server, Sources, sources};
 use crate::resp::client::mock::{TIMEOUT, serve};
+
+pub(super) const REDIS: Dialect = Dialect {
+    is_recent: true,
+    counts_keys: true,
+    has_dump: true,
+    has_deadlines: true,
+    has_field_ttls: false,
+};
 
 /// The reply to `INFO` of a primary with one key.
 pub(super) fn info(fields: &str) -> String {
@@ -20,7 +29,7 @@ pub(super) fn migration(
     let target =
         server(target, format!("sources:1\r\nsource0:host={host},port={port},state=streaming,offset=0"));
     let (sources, selected) = (Sources::discover(source).unwrap(), Selected::new(Default::default()));
-    Migration { sources, target, selected, timeout: TIMEOUT }
+    Migration { dialect: REDIS, sources, target, selected, timeout: TIMEOUT }
 }
 
 fn server(mut script: impl FnMut(&str) -> Option<String> + Send + 'static, fields: String) -> Server {

@@ -3,26 +3,33 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`server`] | a connection that survives failovers |
-//! | [`sources`] | the primaries that hold the data |
-//! | [`selected`] | the keys that are copied |
+//! | [`sources`], [`dialect`] | the primaries that hold the data, and the commands that they have |
+//! | [`selected`], [`walk`] | the keys that are copied |
+//! | [`reader`] | reads keys with the commands of their types |
 //! | [`checks`] | preflight checks |
 //! | [`replication`] | starts replication, and measures the lag |
-//! | [`scan`] | copies with `SCAN` and `DUMP` instead |
-//! | [`compare`], [`fingerprint`] | compare the contents |
+//! | [`scan`], [`by_type`] | copy with `SCAN` instead |
+//! | [`compare`], [`fingerprint`], [`sketch`], [`last_check`] | compare the contents |
 //! | [`cutover`], [`fence`] | switch over, and block later writes to the source |
 
+mod by_type;
 mod checks;
 mod compare;
 mod cutover;
+mod dialect;
 mod fence;
 mod fingerprint;
+mod last_check;
 #[cfg(test)]
 mod mock;
+mod reader;
 mod replication;
 mod scan;
 mod selected;
 mod server;
+mod sketch;
 mod sources;
+mod walk;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -34,6 +41,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use super::failure::Failure;
 use super::{exposed, flags};
 use crate::resp::client::Login;
+use last_check::LastCheck;
 use server::Server;
 use sources::Sources;
 
@@ -57,7 +65,7 @@ pub(super) fn command() -> Command {
     };
     Command::new("migrate")
         .about(
-            "Move a live Redis, Valkey or Redis Cluster into a cluster; exits with 2 if the contents differ",
+            "Move a Redis, Valkey, Redis Cluster or Kvrocks into a cluster; exits with 2 if the contents differ",
         )
         .args([
             option(
@@ -109,6 +117,7 @@ pub(super) fn command() -> Command {
 /// The sources and the target of a migration.
 struct Migration {
     sources: Sources,
+    dialect: dialect::Dialect,
     target: Server,
     selected: selected::Selected,
     /// How long a server or a replication link may be unavailable.
@@ -127,8 +136,10 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         Login::new(user.unwrap_or_default(), password.unwrap_or_default(), tls),
         timeout,
     )?;
+    let mut sources = Sources::discover(seed)?;
     let mut migration = Migration {
-        sources: Sources::discover(seed)?,
+        dialect: dialect::Dialect::probe(&mut sources.servers[0])?,
+        sources,
         target: target.following_redirects(),
         selected,
         timeout,
@@ -155,22 +166,19 @@ fn follow(
 ) -> Result<(), Failure> {
     replication::start(migration)?;
     replication::wait_until_close(migration, cutover::close_enough(max_pause))?;
-    let busy = if args.get_flag("no-compare") {
-        migration
-            .sources
-            .servers
-            .iter_mut()
-            .try_for_each(|source| migration.selected.list_skipped(source))?;
-        Vec::new()
-    } else {
-        compare::all(migration, true)?
-    };
+    let mut check = LastCheck::default();
+    if !args.get_flag("no-compare") {
+        check = LastCheck::prepare(migration)?;
+    } else if migration.selected.selection.skips_unsupported {
+        // This prints the skipped keys.
+        migration.walk(|_, _, _| Ok(()))?;
+    }
     if args.get_flag("no-cutover") {
         println!("The cluster follows the source. Run this command without --no-cutover to cut over.");
         return Ok(());
     }
     confirm(args, "Cut over? The source will refuse writes from then on.")?;
-    cutover::run(migration, plan, &busy, max_pause)
+    cutover::run(migration, plan, &mut check, max_pause)
 }
 
 /// Asks on the terminal, unless `--yes` was given.

@@ -1,4 +1,4 @@
-//! The copy for sources that forbid `PSYNC`: `SCAN`, `DUMP` and `RESTORE`.
+//! The copy for sources that forbid `PSYNC`: `SCAN`, and then `DUMP` and `RESTORE` or a copy [by type](by_type).
 
 use std::time::{Duration, Instant};
 
@@ -6,8 +6,9 @@ use bytes::Bytes;
 use clap::ArgMatches;
 
 use super::checks::Plan;
+use super::dialect::Dialect;
 use super::server::{Call, Server, keyed};
-use super::{Migration, compare, confirm, sources};
+use super::{Migration, by_type, compare, confirm, sources};
 use crate::cli::Failure;
 use crate::resp::client::Value;
 
@@ -27,7 +28,7 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
         migration.target.call(&["FLUSHALL"])?;
         migration.target.call(&["FUNCTION", "FLUSH"])?;
     }
-    copy(migration)?;
+    copy(migration, plan.keys)?;
     migration.sources.check_slots()?;
     if !args.get_flag("no-compare") {
         compare::all(migration, false)?;
@@ -36,7 +37,7 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     migration.target.call(&["DBSIZE"])?;
     let theirs = sources::lasting_keys(&migration.sources.infos(&["keyspace"])?);
     let ours = sources::lasting_keys(&[migration.target.info(&["keyspace"])?]);
-    if theirs != ours && !migration.selected.omits_keys() {
+    if theirs != ours && migration.dialect.counts_keys && !migration.selected.omits_keys() {
         return Err(Failure::Unhealthy(format!(
             "keys without a TTL: {theirs} on the source, {ours} on the target"
         )));
@@ -49,31 +50,24 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     Ok(())
 }
 
-fn copy(migration: &mut Migration) -> Result<(), Failure> {
-    let infos = migration.sources.infos(&["keyspace"])?;
-    let total: u64 = sources::counts(&infos, "keys").values().sum();
-    let (target, mut copied, mut reported) = (&mut migration.target, 0, Instant::now());
-    for (source, info) in migration.sources.servers.iter_mut().zip(&infos) {
-        for database in info.counts("keys").into_keys() {
-            (source.database, target.database) = (database, migration.selected.target(database));
-            let mut cursor = Some("0".to_owned());
-            while let Some(at) = cursor {
-                let keys;
-                (keys, cursor) = migration.selected.scan(source, &at)?;
-                for keys in keys.chunks(BATCH) {
-                    copied += copy_keys(source, target, keys)?;
-                }
-                if reported.elapsed() >= REPORT {
-                    println!("Copying: {copied} of {total} keys");
-                    reported = Instant::now();
-                }
-            }
+fn copy(migration: &mut Migration, total: u64) -> Result<(), Failure> {
+    let (dialect, mut copied, mut reported) = (migration.dialect, 0, Instant::now());
+    let copy_keys = if migration.selected.is_by_type { by_type::copy } else { restore };
+    migration.walk(|migration, place, keys| {
+        let (source, target) = migration.at(place);
+        for keys in keys.chunks(BATCH) {
+            copied += copy_keys(source, target, keys, dialect)?;
         }
-    }
+        if reported.elapsed() >= REPORT {
+            println!("Copying: {copied} of {total} keys");
+            reported = Instant::now();
+        }
+        Ok(())
+    })?;
     match migration.sources.servers[0].libraries()? {
         Some(libraries) => {
             for code in libraries.values() {
-                target.call(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
+                migration.target.call(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
             }
         }
         None => println!("The source forbids FUNCTION LIST, so no functions are copied."),
@@ -83,25 +77,36 @@ fn copy(migration: &mut Migration) -> Result<(), Failure> {
 }
 
 /// Returns how many of the keys still existed.
-fn copy_keys(source: &mut Server, target: &mut Server, keys: &[Bytes]) -> Result<usize, Failure> {
-    let reads: Vec<Call> =
-        keys.iter().flat_map(|key| ["DUMP", "PEXPIRETIME"].map(|name| keyed(name, key, &[]))).collect();
+fn restore(
+    source: &mut Server,
+    target: &mut Server,
+    keys: &[Bytes],
+    dialect: Dialect,
+) -> Result<usize, Failure> {
     let mut writes = Vec::new();
-    for (key, replies) in keys.iter().zip(source.pipeline(&reads)?.chunks_exact(2)) {
-        match replies {
-            [Value::Error(error), _] => return Err(source.refusal(b"DUMP", error)),
-            [_, Value::Error(error)] => return Err(source.refusal(b"PEXPIRETIME", error)),
-            [Value::Text(payload), Value::Integer(deadline @ -1..)] => {
-                let call = keyed("RESTORE", key, &[&deadline.max(&0).to_string()]);
-                writes.push([call, vec![payload.clone(), "REPLACE".into(), "ABSTTL".into()]].concat());
-            }
-            _ => {}
-        }
+    for (key, dumped) in keys.iter().zip(dump(source, keys, dialect)?) {
+        writes.extend(dumped.map(|[deadline, payload]| {
+            vec!["RESTORE".into(), key.clone(), deadline, payload, "REPLACE".into(), "ABSTTL".into()]
+        }));
     }
-    for (call, reply) in writes.iter().zip(target.pipeline(&writes)?) {
-        if let Value::Error(error) = reply {
-            return Err(target.refusal(b"RESTORE", &format!("{error} (key \"{}\")", call[1].escape_ascii())));
+    target.checked(&writes, |_| false).map(|replies| replies.len())
+}
+
+/// For each key that exists, its expiry time or 0, and its payload.
+pub(super) fn dump(
+    source: &mut Server,
+    keys: &[Bytes],
+    dialect: Dialect,
+) -> Result<Vec<Option<[Bytes; 2]>>, Failure> {
+    let reads: Vec<Call> = keys
+        .iter()
+        .flat_map(|key| ["DUMP", dialect.deadline_command()].map(|name| keyed(name, key, &[])))
+        .collect();
+    let arguments = |replies: &[Value]| match (&replies[0], dialect.deadline(&replies[1])) {
+        (Value::Text(payload), deadline @ -1..) => {
+            Some([deadline.max(0).to_string().into(), payload.clone()])
         }
-    }
-    Ok(writes.len())
+        _ => None,
+    };
+    Ok(source.checked(&reads, |_| false)?.chunks_exact(2).map(arguments).collect())
 }

@@ -7,19 +7,21 @@ use adapter::keyspace::Kind;
 use adapter::rdb::shown;
 use bytes::Bytes;
 
+use super::by_type;
 use super::server::{Call, Server, keyed};
 use crate::cli::Failure;
-use crate::resp::client::Value;
 
 pub(super) struct Selected {
     pub(super) selection: Selection,
+    /// Whether keys are copied by type, which not all types allow.
+    pub(super) is_by_type: bool,
     /// The keys that have been listed as skipped.
     reported: BTreeSet<(u64, Bytes)>,
 }
 
 impl Selected {
     pub(super) const fn new(selection: Selection) -> Self {
-        Self { selection, reported: BTreeSet::new() }
+        Self { selection, is_by_type: false, reported: BTreeSet::new() }
     }
 
     /// Whether the target may have fewer keys than the sources.
@@ -51,46 +53,41 @@ impl Selected {
         options
     }
 
-    /// Like [`Server::scan`], for the selected keys. Prints each skipped key once.
-    pub(super) fn scan(
+    /// The selected ones of a source's keys. Prints each skipped key once.
+    pub(super) fn filter(
         &mut self,
         source: &mut Server,
-        cursor: &str,
-    ) -> Result<(Vec<Bytes>, Option<String>), Failure> {
-        let (mut keys, next) = source.scan(cursor)?;
+        mut keys: Vec<Bytes>,
+    ) -> Result<Vec<Bytes>, Failure> {
         keys.retain(|key| self.selection.selects(key));
-        if !self.selection.skips_unsupported {
-            return Ok((keys, next));
+        if !self.selection.skips_unsupported && !self.is_by_type {
+            return Ok(keys);
         }
-        let kinds = source.pipeline(&keys.iter().map(|key| keyed("TYPE", key, &[])).collect::<Vec<_>>())?;
-        for (key, reply) in std::mem::take(&mut keys).into_iter().zip(kinds) {
-            if let Value::Error(error) = reply {
-                return Err(source.refusal(b"TYPE", &error));
-            }
-            let kind = reply.text();
-            if kind == "none" || Kind::all().any(|known| known.name() == kind) {
-                keys.push(key);
-            } else if self.reported.insert((source.database, key.clone())) {
-                println!(
-                    "Skipped: key {} of database {} has the type {}",
+        let kinds =
+            source.checked(&keys.iter().map(|key| keyed("TYPE", key, &[])).collect::<Vec<_>>(), |_| false)?;
+        for (key, kind) in std::mem::take(&mut keys).into_iter().zip(kinds.iter().map(|reply| reply.text())) {
+            let text = || {
+                format!(
+                    "key {} of database {} has the type {}",
                     shown(&key),
                     source.database,
                     kind.escape_debug()
-                );
+                )
+            };
+            if kind == "none"
+                || by_type::TYPES.contains(&&*kind)
+                || !self.is_by_type && Kind::all().any(|known| known.name() == kind)
+            {
+                keys.push(key);
+            } else if !self.selection.skips_unsupported {
+                return Err(Failure::Failed(format!(
+                    "{}, which cannot be copied from this source; --skip-unsupported leaves it out",
+                    text()
+                )));
+            } else if self.reported.insert((source.database, key.clone())) {
+                println!("Skipped: {}", text());
             }
         }
-        Ok((keys, next))
-    }
-
-    /// Prints the skipped keys, where no comparison does.
-    pub(super) fn list_skipped(&mut self, source: &mut Server) -> Result<(), Failure> {
-        for database in source.info(&["keyspace"])?.counts("keys").into_keys() {
-            source.database = database;
-            let mut cursor = self.selection.skips_unsupported.then(|| "0".to_owned());
-            while let Some(at) = cursor {
-                cursor = self.scan(source, &at)?.1;
-            }
-        }
-        Ok(())
+        Ok(keys)
     }
 }

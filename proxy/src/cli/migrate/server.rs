@@ -118,6 +118,28 @@ impl Server {
         })
     }
 
+    /// The replies to commands on keys. Any error that is not expected is a failure.
+    pub(super) fn checked(
+        &mut self,
+        calls: &[Call],
+        is_expected: fn(&str) -> bool,
+    ) -> Result<Vec<Value>, Failure> {
+        let replies = self.pipeline(calls)?;
+        for (call, reply) in calls.iter().zip(&replies) {
+            if let Value::Error(error) = reply
+                && !is_expected(error)
+            {
+                let key = &call[1 + usize::from(call[0] == "XINFO" || call[0] == "XGROUP")];
+                return Err(Failure::Failed(format!(
+                    "{} (key {})",
+                    self.refusal(&call[0], error),
+                    adapter::rdb::shown(key)
+                )));
+            }
+        }
+        Ok(replies)
+    }
+
     /// The reply to a command, which may be an error.
     pub(super) fn try_call(&mut self, args: &[impl AsRef<[u8]>]) -> Result<Value, Failure> {
         let call = args.iter().map(|arg| Bytes::copy_from_slice(arg.as_ref())).collect();
@@ -150,8 +172,12 @@ impl Server {
     }
 
     /// The next keys of the selected database, and the next cursor unless they are the last.
-    pub(super) fn scan(&mut self, cursor: &str) -> Result<(Vec<Bytes>, Option<String>), Failure> {
-        match self.call(&["SCAN", cursor, "COUNT", "256"])?.items() {
+    pub(super) fn scan(
+        &mut self,
+        cursor: &str,
+        options: &[&str],
+    ) -> Result<(Vec<Bytes>, Option<String>), Failure> {
+        match self.call(&[&["SCAN", cursor], options].concat())?.items() {
             [next, keys] => Ok((
                 keys.items().iter().map(Value::bytes).collect(),
                 Some(next.text()).filter(|next| next != "0"),

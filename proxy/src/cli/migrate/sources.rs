@@ -20,7 +20,7 @@ impl Sources {
                 seed.address()
             )));
         }
-        if seed.info(&["cluster"])?.number("cluster_enabled") == 0 {
+        if !seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1") {
             return Ok(Self { servers: vec![seed], slots: BTreeMap::new() });
         }
         let slots = slots(&mut seed)?;
@@ -32,6 +32,10 @@ impl Sources {
         }
         let servers = slots.keys().map(|address| seed.sibling(address)).collect::<Result<_, _>>()?;
         Ok(Self { servers, slots })
+    }
+
+    pub(super) fn is_cluster(&self) -> bool {
+        !self.slots.is_empty()
     }
 
     /// Fails if slots are moving, or have moved by resharding or a failover.

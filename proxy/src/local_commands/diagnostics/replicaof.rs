@@ -5,8 +5,8 @@ use adapter::command::selection::Selection;
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
 use adapter::keyspace::MAX_DATABASES;
-use adapter::version::WITH_SOURCE_SELECTION;
-use adapter::{Reply, Stop};
+use adapter::version::{WITH_KEY_REPLACEMENT, WITH_SOURCE_SELECTION};
+use adapter::{CommandBuffer, Reply, Stop};
 use conf::Consistency;
 use raft::ReadError;
 
@@ -21,6 +21,7 @@ const NOT_YET: Stop = Stop::text(
 const NO_SELECTION_YET: Stop = Stop::text(
     "ERR selecting keys needs cluster version 6 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
+const OUT_OF_RANGE: Stop = Stop::text("ERR DB index is out of range");
 /// The leader keeps two threads and a connection for each source.
 const MAX_SOURCES: usize = 256;
 const MAX_HOST_BYTES: usize = 255;
@@ -36,6 +37,11 @@ pub(super) async fn replicaof(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply>
 
 /// `RAFT.FOLLOW [AUTH username password] [TLS] [selection option ...] SOURCES host port [host port ...]`
 pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
+    if let [_, word, number, key, value @ ..] = args
+        && arg::is(word, "replace")
+    {
+        return replace(shared, database(number)?, key, value).await;
+    }
     let source = shared.config.load().source.clone();
     let (mut login, mut tls, mut rest) = ((&*source.user, &*source.password), source.tls, &args[1..]);
     let mut selection = Selection::default();
@@ -74,11 +80,20 @@ pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
     }
 }
 
+/// `RAFT.FOLLOW REPLACE database key [unix-time-milliseconds serialized-value]`: restores or deletes a key of the copy.
+async fn replace(shared: &Shared, database: u8, key: &[u8], value: &[&[u8]]) -> Outcome<Reply> {
+    learn_version(shared, WITH_KEY_REPLACEMENT).await.map_err(|error| error.stop())?;
+    if !shared.has_version(WITH_KEY_REPLACEMENT) {
+        return Err(Stop::text("ERR replacing a key needs cluster version 7"));
+    }
+    if database >= shared.config.load().limits.databases {
+        return Err(OUT_OF_RANGE);
+    }
+    propose(shared, follow::replacement(database, key, value)).await.map(|()| Reply::OK)
+}
+
 fn database(text: &[u8]) -> Outcome<u8> {
-    u8::try_from(arg::int(text)?)
-        .ok()
-        .filter(|number| *number < MAX_DATABASES)
-        .ok_or(Stop::text("ERR DB index is out of range"))
+    u8::try_from(arg::int(text)?).ok().filter(|number| *number < MAX_DATABASES).ok_or(OUT_OF_RANGE)
 }
 
 /// Without a selection, the current one stays.
@@ -152,16 +167,18 @@ async fn take_over(shared: &Shared) -> Outcome<Reply> {
     Ok(Reply::OK)
 }
 
-/// Commits `op` and waits until this node has applied it, so that the next `INFO` shows it.
 async fn commit(shared: &Shared, op: Op) -> Outcome<()> {
-    let committed =
-        shared.handle.propose(op.command(&Steps::default())).await.map_err(|error| error.stop())?;
+    propose(shared, op.command(&Steps::default())).await.inspect(|()| shared.sources_changed.notify_one())
+}
+
+/// Commits a command and waits until this node has applied it, so that the next `INFO` shows it.
+async fn propose(shared: &Shared, command: CommandBuffer) -> Outcome<()> {
+    let committed = shared.handle.propose(command).await.map_err(|error| error.stop())?;
     if let Some(Reply::Error(text)) = committed.replies.into_iter().next() {
         return Err(Stop::Error(text));
     }
     let patience = shared.config.load().raft.request_timeout;
     shared.handle.wait_applied(committed.index, patience).await;
-    shared.sources_changed.notify_one();
     Ok(())
 }
 

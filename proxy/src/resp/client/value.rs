@@ -30,6 +30,10 @@ impl Value {
         String::from_utf8_lossy(&self.bytes()).into_owned()
     }
 
+    pub(crate) fn integer(&self) -> Option<i64> {
+        if let Self::Integer(number) = self { Some(*number) } else { None }
+    }
+
     /// The elements of an array; empty for other types.
     pub(crate) fn items(&self) -> &[Self] {
         if let Self::Array(items) = self { items } else { &[] }

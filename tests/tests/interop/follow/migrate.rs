@@ -2,7 +2,8 @@
 
 use tests::ask::wait_for;
 use tests::certificates::Certificates;
-use tests::cluster::WAIT_TIMEOUT;
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 use tests::{contents, ports};
@@ -10,7 +11,7 @@ use tests::{contents, ports};
 use super::{Migrate, READONLY, assert_has, data, info};
 
 /// Runs `migrate` with a `--max-pause` that suits a slow machine, and returns its output.
-fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
+pub(super) fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
     Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat())
         .finish(code, WAIT_TIMEOUT)
 }
@@ -51,12 +52,15 @@ fn checks_prompts_and_differences_come_before_the_cut_over() {
     ];
     data::run(&mut source, &changes.map(|(_, change)| format!("DEBUG REPLICATE {change}")));
     super::await_drained(&mut source, &mut node);
-    let output = migrate(&stock, &solo, &["--yes"], 2);
-    assert_has(&output, &["10 keys differ"]);
+    source.check(&[("ACL SETUSER default -dump", "+OK")]);
+    let refused = migrate(&stock, &solo, &["--yes"], 2);
+    assert_has(&refused, &["10 keys differ"]);
+    source.check(&[("ACL SETUSER default +dump", "+OK")]);
+    let repaired = migrate(&stock, &solo, &["--yes", "--no-cutover"], 0);
     for (key, _) in changes {
-        assert_has(&output, &[&format!("Different: \"{key}\" in database 0")]);
+        assert_has(&refused, &[&format!("Different: \"{key}\" in database 0")]);
+        assert_has(&repaired, &[&format!("Copied again: \"{key}\" in database 0")]);
     }
-    data::run(&mut source, &changes.map(|(key, _)| format!("DEL {key}")));
     source.check(&[("DEBUG REPLICATE SET extra 1", "+OK")]);
     assert_has(&migrate(&stock, &solo, &["--yes"], 2), &["keys by database"]);
     node.check(&[("SET k v", READONLY)]);
@@ -87,7 +91,7 @@ fn the_primaries_of_a_redis_cluster_are_merged() {
         client.check(&[(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", next.port), "+OK")]);
     }
     // Every key goes to every primary, and its owner takes it.
-    let write = |clients: &mut [tests::raw::Client], prefix: &str| {
+    let write = |clients: &mut [Client], prefix: &str| {
         let lines: Vec<String> = (0..100).map(|n| format!("RPUSH {prefix}{n} a b")).collect();
         clients.iter_mut().for_each(|client| drop(data::pipeline(client, &lines)));
     };
@@ -219,4 +223,55 @@ fn buffers_get_a_warning_only_below_the_advised_sizes() {
         let report = migrate(&Stock::start(Flavor::Redis8, &options), &solo, &["--replace", "--check"], 0);
         assert_has(&report, &[&format!("{verdict:9}backlog"), &format!("{verdict:9}output buffer")]);
     }
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn vector_writes_that_redis_does_not_replicate_arrive_by_the_cut_over() {
+    tests::engine::on_each(|engine| {
+        let (cluster, stock) = (Cluster::start(&[engine]), Stock::start(Flavor::Redis8, &[]));
+        cluster.wait_for_newest_version();
+        let (mut node, mut source) = (Client::connect(cluster.nodes[0].port), stock.client());
+        let add = |source: &mut Client, numbers: std::ops::Range<u32>| {
+            for (key, reduce, option) in
+                [("f", "", "NOQUANT"), ("q", "", "Q8"), ("b", "", "BIN"), ("r", " REDUCE 8", "Q8")]
+            {
+                let values = |n: u32| {
+                    (1..=30).map(|at| format!("{:.5} ", f64::from(n * at * at + 1).sin())).collect::<String>()
+                };
+                data::run(
+                    source,
+                    &numbers
+                        .clone()
+                        .map(|n| format!("VADD {key}{reduce} VALUES 30 {}e{n} {option}", values(n)))
+                        .collect::<Vec<_>>(),
+                );
+            }
+        };
+        add(&mut source, 1..100);
+        source.check(&[("VADD old VALUES 2 1 0 e NOQUANT", ":1"), ("VADD attributed VALUES 2 1 0 e", ":1")]);
+        let mut running = Migrate::start(stock.port, &cluster.ports(), &["--replace", "--max-pause", "60s"]);
+        running.answer("y");
+        wait_for("the comparison", || running.output().contains("Cut over?"));
+        add(&mut source, 100..300);
+        source.check(&[
+            ("VADD old VALUES 2 0 2 e NOQUANT", ":0"),
+            ("VADD new VALUES 2 1 0 e NOQUANT", ":1"),
+            ("VADD new VALUES 2 0 2 e NOQUANT", ":0"),
+            ("VADD attributed VALUES 2 0 1 other CAS SETATTR [1]", ":1"),
+            // A Redis without these faults still needs one repair.
+            ("DEBUG REPLICATE VSETATTR old e stray", "+OK"),
+        ]);
+        running.answer("y");
+        let output = running.finish(0, WAIT_TIMEOUT);
+        assert_has(&output, &["warning  mode", "listen.redis_mode", "Copied again: \"old\""]);
+        assert!(
+            ["f", "q", "b", "r"].iter().all(|key| !output.contains(&format!("again: \"{key}\""))),
+            "{output}"
+        );
+        for read in ["VEMB old e", "VGETATTR old e", "VEMB new e", "VGETATTR attributed other"] {
+            assert_eq!(node.ask(read), source.ask(read), "{read}");
+        }
+        assert_has(&node.ask("RAFT.FOLLOW REPLACE 0 old"), &["no complete copy"]);
+    });
 }

@@ -1,5 +1,6 @@
 //! Following a stock server with `REPLICAOF`, and `raft-proxy migrate`.
 
+mod by_type;
 mod data;
 mod drill;
 mod migrate;

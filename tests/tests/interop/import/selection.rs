@@ -132,3 +132,35 @@ fn selected_keys_are_overwritten_in_a_cluster_that_is_in_use() {
         ("XGROUP DESTROY a:stream g", ":1"),
     ]);
 }
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn unknown_commands_of_an_aof_are_skipped_with_a_report() {
+    let (node, file) = (empty_node(&[]), tempfile::NamedTempFile::new().unwrap());
+    let lines = [
+        "ARSET array 0 x",
+        "ARSET array 1 y",
+        "PEXPIREAT array 9999999999999",
+        "CF.ADD reused x",
+        "DEL reused",
+        "SET reused 1",
+    ];
+    fs::write(
+        &file,
+        aof(&[&lines[..], &["FT.CREATE reused", "INCR reused", "STICK reused", "stick array"]].concat()),
+    )
+    .unwrap();
+    refusal(with(file.path(), &node, "--exclude array"), "\"CF.ADD\"; --skip-unsupported");
+    let report = succeeded(with(file.path(), &node, "--skip-unsupported --json").output().unwrap());
+    for part in [
+        r#""skipped_keys":2"#,
+        r#"which is written by \"ARSET\""#,
+        r#"2 calls of the unknown command \"STICK\""#,
+    ] {
+        assert!(report.contains(part), "{report}");
+    }
+    node.client().check(&[("GET reused", "\"2\"")]);
+    assert_eq!(take_keys(&node), "0:good 0:reused");
+    fs::write(&file, aof(&[&lines[..], &["SWAPDB 0 1", "SELECT 1", "RENAME array other"]].concat())).unwrap();
+    refusal(with(file.path(), &node, "--skip-unsupported"), "uses a skipped key");
+}

@@ -1,0 +1,278 @@
+//! Reads keys in pages with the ordinary commands of their types, on which servers with different encodings agree.
+
+use bytes::Bytes;
+
+use super::dialect::Dialect;
+use super::server::{Call, Server, keyed};
+use crate::cli::Failure;
+use crate::resp::client::Value;
+
+pub(super) const PAGE_ELEMENTS: usize = 256;
+pub(super) const PAGE_BYTES: usize = 128 * 1024;
+
+/// A part of a key, in the order in which it could be written. A scan may return an element twice.
+pub(super) enum Piece<'a> {
+    /// The replies of `TYPE` and `PEXPIRETIME`.
+    Head(&'a str, i64),
+    /// A page of a string, and its offset.
+    Bytes(usize, Bytes),
+    /// A page of a list, and its index.
+    Elements(usize, &'a [Value]),
+    Members(&'a [Value]),
+    /// Members and their scores, in turn.
+    Scores(&'a [Value]),
+    /// Fields and their values, in turn.
+    Fields(&'a [Value]),
+    FieldDeadline(&'a Bytes, i64),
+    /// An item of `XRANGE`.
+    Entry(&'a Value),
+    /// The reply of `XINFO STREAM`.
+    Stream(&'a Value),
+    /// An item of `XINFO GROUPS`.
+    Group(&'a Value),
+    /// A group, and an item of `XPENDING`.
+    Pending(&'a Bytes, &'a [Value]),
+    /// A group, and an item of `XINFO CONSUMERS`.
+    Consumer(&'a Bytes, &'a Value),
+    Json(Bytes),
+    /// An option or a count of a vector set or a Bloom filter.
+    Property(&'static str, &'a Value),
+    /// An element, and the replies of `VEMB … RAW` and `VGETATTR`.
+    Vector(&'a Bytes, &'a [Value], &'a Value),
+    /// The `DUMP` of a Bloom filter.
+    Filter(Bytes),
+    /// Nothing follows. Repeats the expiry time.
+    End(i64),
+}
+
+/// One read of a key.
+enum Page {
+    Head,
+    Bytes(usize),
+    /// Kvrocks has a type for these strings, which only `GET` reads.
+    Bitmap,
+    Elements(usize),
+    /// The command, and its cursor.
+    Scan(&'static str, String),
+    FieldDeadlines(Vec<Bytes>),
+    /// From this id.
+    Entries(String),
+    Groups,
+    /// Of a group, from this id.
+    Pending(Bytes, String),
+    Consumers(Bytes),
+    Json,
+    VectorSet,
+    /// All of this many. Redis 8.0 cannot return them in pages.
+    VectorNames(i64),
+    Vectors(Vec<Bytes>),
+    FilterInfo,
+    Filter,
+}
+
+struct Reading<'a> {
+    key: &'a Bytes,
+    dialect: Dialect,
+    deadline: i64,
+    /// The last is next.
+    pages: Vec<Page>,
+}
+
+/// Receives a key's index and a piece of it.
+pub(super) type Sink<'s> = dyn FnMut(usize, Piece<'_>) + 's;
+
+/// Reads several keys, one page of each per round.
+pub(super) struct Reader<'a>(Vec<Reading<'a>>);
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(keys: &'a [Bytes], dialect: Dialect) -> Self {
+        Self(keys.iter().map(|key| Reading { key, dialect, deadline: -1, pages: vec![Page::Head] }).collect())
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.0.iter().all(|reading| reading.pages.is_empty())
+    }
+
+    pub(super) fn round(&mut self, server: &mut Server, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        // These mean that the key has changed since its type was read.
+        let is_change = |error: &str| {
+            let error = error.to_lowercase().replace(' ', "");
+            ["wrongtype", "nosuchkey", "nogroup", "errnotfound"].iter().any(|text| error.contains(text))
+        };
+        self.round_with(|calls| server.checked(calls, is_change), sink)
+    }
+
+    pub(super) fn round_with(
+        &mut self,
+        ask: impl FnOnce(&[Call]) -> Result<Vec<Value>, Failure>,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let calls: Vec<Vec<Call>> = self.0.iter().map(Reading::calls).collect();
+        let mut rest = &ask(&calls.concat())?[..];
+        for (index, (reading, calls)) in self.0.iter_mut().zip(&calls).enumerate() {
+            let (Some(page), Some(replies)) = (reading.pages.pop(), rest.split_off(..calls.len())) else {
+                continue;
+            };
+            reading.absorb(page, replies, &mut |piece| sink(index, piece));
+            if reading.pages.is_empty() {
+                sink(index, Piece::End(reading.deadline));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Reading<'_> {
+    fn calls(&self) -> Vec<Call> {
+        let (key, count) = (self.key, &*PAGE_ELEMENTS.to_string());
+        let range = |name, from: usize, len: usize| {
+            keyed(name, key, &[&from.to_string(), &(from + len - 1).to_string()])
+        };
+        let xinfo = |what: &'static str| vec!["XINFO".into(), what.into(), key.clone()];
+        let named = |command, name: &Bytes, rest: &[&str]| {
+            let mut call = keyed(command, key, rest);
+            call.insert(2, name.clone());
+            call
+        };
+        let Some(page) = self.pages.last() else { return Vec::new() };
+        match page {
+            Page::Head => vec![keyed("TYPE", key, &[]), keyed(self.dialect.deadline_command(), key, &[])],
+            Page::Bytes(from) => vec![range("GETRANGE", *from, PAGE_BYTES)],
+            Page::Bitmap => vec![keyed("GET", key, &[])],
+            Page::Elements(from) => vec![range("LRANGE", *from, PAGE_ELEMENTS)],
+            Page::Scan(command, cursor) => vec![keyed(command, key, &[cursor, "COUNT", count])],
+            Page::FieldDeadlines(fields) => vec![
+                [keyed("HPEXPIRETIME", key, &["FIELDS", &fields.len().to_string()]), fields.clone()].concat(),
+            ],
+            Page::Entries(from) => vec![keyed("XRANGE", key, &[from, "+", "COUNT", count])],
+            Page::Groups => vec![xinfo("STREAM"), xinfo("GROUPS")],
+            Page::Pending(group, from) => vec![named("XPENDING", group, &[from, "+", count])],
+            Page::Consumers(group) => vec![[xinfo("CONSUMERS"), vec![group.clone()]].concat()],
+            Page::Json => vec![keyed("JSON.GET", key, &[])],
+            Page::VectorSet => vec![keyed("VINFO", key, &[])],
+            Page::VectorNames(size) => vec![keyed("VRANDMEMBER", key, &[&size.to_string()])],
+            Page::Vectors(names) => names
+                .iter()
+                .flat_map(|name| [named("VEMB", name, &["RAW"]), named("VGETATTR", name, &[])])
+                .collect(),
+            Page::FilterInfo => vec![keyed("BF.INFO", key, &[])],
+            Page::Filter => vec![keyed("DUMP", key, &[])],
+        }
+    }
+
+    /// Takes the replies to a page, and queues the pages that follow from them.
+    fn absorb(&mut self, page: Page, replies: &[Value], sink: &mut dyn FnMut(Piece<'_>)) {
+        let (reply, items, pages) = (&replies[0], replies[0].items(), &mut self.pages);
+        let mut properties = |names: &[&'static str]| {
+            names.iter().for_each(|name| sink(Piece::Property(name, reply.field(name))))
+        };
+        match page {
+            Page::Head => {
+                let kind = reply.text();
+                self.deadline = self.dialect.deadline(&replies[1]);
+                sink(Piece::Head(if kind == "bitmap" { "string" } else { &kind }, self.deadline));
+                pages.extend(first_page(&kind));
+            }
+            Page::Bytes(from) if from > 0 && reply.bytes().is_empty() => {}
+            Page::Bytes(from) => {
+                sink(Piece::Bytes(from, reply.bytes()));
+                pages.extend((reply.bytes().len() == PAGE_BYTES).then_some(Page::Bytes(from + PAGE_BYTES)));
+            }
+            Page::Bitmap => {
+                let all = reply.bytes();
+                for from in (0..all.len().max(1)).step_by(PAGE_BYTES) {
+                    sink(Piece::Bytes(from, all.slice(from..all.len().min(from + PAGE_BYTES))));
+                }
+            }
+            Page::Elements(from) => {
+                sink(Piece::Elements(from, items));
+                pages.extend((items.len() == PAGE_ELEMENTS).then_some(Page::Elements(from + PAGE_ELEMENTS)));
+            }
+            Page::Scan(command, _) => {
+                let [cursor, Value::Array(found)] = items else { return };
+                pages.extend((cursor.text() != "0").then(|| Page::Scan(command, cursor.text())));
+                match command {
+                    _ if found.is_empty() => {}
+                    "SSCAN" => sink(Piece::Members(found)),
+                    "ZSCAN" => sink(Piece::Scores(found)),
+                    _ => {
+                        sink(Piece::Fields(found));
+                        let fields = found.iter().step_by(2).map(Value::bytes);
+                        pages.extend(
+                            self.dialect.has_field_ttls.then(|| Page::FieldDeadlines(fields.collect())),
+                        );
+                    }
+                }
+            }
+            Page::FieldDeadlines(fields) => {
+                let deadlines = fields.iter().zip(items.iter().map(|item| item.integer().unwrap_or(-1)));
+                deadlines
+                    .filter(|(_, at)| *at != -1)
+                    .for_each(|(field, at)| sink(Piece::FieldDeadline(field, at)));
+            }
+            Page::Entries(_) => {
+                items.iter().for_each(|entry| sink(Piece::Entry(entry)));
+                pages.push(next_id(items).map_or(Page::Groups, Page::Entries));
+            }
+            Page::Groups => {
+                sink(Piece::Stream(reply));
+                for group in replies[1].items() {
+                    sink(Piece::Group(group));
+                    let name = group.field("name").bytes();
+                    pages.extend([Page::Consumers(name.clone()), Page::Pending(name, "-".to_owned())]);
+                }
+            }
+            Page::Pending(group, _) => {
+                items.iter().for_each(|pending| sink(Piece::Pending(&group, pending.items())));
+                pages.extend(next_id(items).map(|from| Page::Pending(group, from)));
+            }
+            Page::Consumers(group) => {
+                items.iter().for_each(|consumer| sink(Piece::Consumer(&group, consumer)))
+            }
+            Page::Json => sink(Piece::Json(reply.bytes())),
+            Page::VectorSet => {
+                properties(&["quant-type", "vector-dim", "size"]);
+                pages.extend(reply.field("size").integer().map(Page::VectorNames));
+            }
+            Page::VectorNames(_) => pages.extend(
+                items
+                    .chunks(PAGE_ELEMENTS)
+                    .map(|names| Page::Vectors(names.iter().map(Value::bytes).collect())),
+            ),
+            Page::Vectors(names) => {
+                for (name, pair) in names.iter().zip(replies.chunks_exact(2)) {
+                    sink(Piece::Vector(name, pair[0].items(), &pair[1]));
+                }
+            }
+            Page::FilterInfo => {
+                properties(&["Capacity", "Number of filters", "Number of items inserted"]);
+                pages.extend(self.dialect.has_dump.then_some(Page::Filter));
+            }
+            Page::Filter => sink(Piece::Filter(reply.bytes())),
+        }
+    }
+}
+
+fn first_page(kind: &str) -> Option<Page> {
+    Some(match kind {
+        "string" => Page::Bytes(0),
+        "bitmap" => Page::Bitmap,
+        "list" => Page::Elements(0),
+        "hash" => Page::Scan("HSCAN", "0".to_owned()),
+        "set" => Page::Scan("SSCAN", "0".to_owned()),
+        "zset" => Page::Scan("ZSCAN", "0".to_owned()),
+        "stream" => Page::Entries("-".to_owned()),
+        "ReJSON-RL" => Page::Json,
+        "vectorset" => Page::VectorSet,
+        "MBbloom--" | "bloomfltr" => Page::FilterInfo,
+        _ => return None,
+    })
+}
+
+/// The stream id after a full page. Not every server has exclusive bounds.
+fn next_id(page: &[Value]) -> Option<String> {
+    let last = page.get(PAGE_ELEMENTS - 1..)?.last()?.items().first()?.text();
+    let (time, sequence) = last.split_once('-')?;
+    let next = (time.parse::<u128>().ok()? << 64 | sequence.parse::<u128>().ok()?).checked_add(1)?;
+    Some(format!("{}-{}", next >> 64, next as u64))
+}
