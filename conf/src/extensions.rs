@@ -4,6 +4,7 @@
 //! inside it, because the option table, [`Live`](crate::Live) and `raft` receive nothing else. They are kept in a private
 //! field of `redis.parameters`, the only part that can gain a field of any type.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::ClusterConfig;
@@ -20,6 +21,10 @@ pub struct Extensions {
     pub apply_timeout: Duration,
     /// The size of a Kiwi's data from which its snapshots are incremental, in bytes.
     pub incremental_snapshot_bytes: u64,
+    /// The Unix socket for clients.
+    pub unix_socket: Option<PathBuf>,
+    /// Its permission bits.
+    pub unix_socket_mode: u32,
     #[cfg(test)]
     probe: bool,
 }
@@ -31,6 +36,8 @@ impl Default for Extensions {
             command_work: 100_000_000,
             apply_timeout: Duration::from_secs(600),
             incremental_snapshot_bytes: 64 << 20,
+            unix_socket: None,
+            unix_socket_mode: 0o600,
             #[cfg(test)]
             probe: false,
         }

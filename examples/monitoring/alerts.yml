@@ -94,6 +94,14 @@ groups:
         annotations:
           summary: "The Kiwi of {{ $labels.instance }} is not keeping up; writes wait at the limit."
 
+      - alert: KiwiRaftDataNearLimit
+        expr: raft_proxy_data_bytes / (raft_proxy_data_limit_bytes > 0) > 0.9 unless raft_proxy_eviction_enabled == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The data of {{ $labels.instance }} exceeds 90% of maxmemory, at which writes are refused."
+
       - alert: KiwiRaftClockSkew
         expr: max by (job, member) (abs(raft_proxy_clock_skew_seconds)) > 1
         for: 5m

@@ -13,7 +13,7 @@ use conf::CertificateUser;
 use futures_util::FutureExt;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, Interest, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::task::unconstrained;
 use tokio::time::{Timeout, timeout};
 use tokio_rustls::{Accept, TlsAcceptor, TlsStream, client};
@@ -31,6 +31,7 @@ pub struct Stream(State);
 
 enum State {
     Plain(TcpStream),
+    Unix(UnixStream),
     Pipe(DuplexStream),
     /// Waiting for the first byte.
     New {
@@ -48,7 +49,7 @@ enum State {
 impl std::fmt::Debug for Stream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self.0 {
-            State::Plain(_) | State::Pipe(_) => "a plain connection",
+            State::Plain(_) | State::Unix(_) | State::Pipe(_) => "a plain connection",
             State::Encrypted(_) => "an encrypted connection",
             State::New { .. } | State::Accepting(..) => "a connection before its handshake",
             State::Failed => "a connection whose handshake has failed",
@@ -60,6 +61,11 @@ impl Stream {
     /// A connection that is not encrypted.
     pub fn plain(stream: TcpStream) -> Self {
         Self(State::Plain(stream))
+    }
+
+    /// A connection to a Unix socket, which is not encrypted.
+    pub fn unix(stream: UnixStream) -> Self {
+        Self(State::Unix(stream))
     }
 
     /// An in-process connection, as the simulator uses.
@@ -96,15 +102,23 @@ impl Stream {
 
     /// Whether the other end is known to have closed its sending side, even if unread input comes before that.
     pub fn is_closed_by_peer(&self) -> bool {
-        let socket = match &self.0 {
-            State::Plain(socket) => socket,
-            State::Encrypted(stream) => stream.get_ref().0,
+        let of_tcp = |socket| {
+            (
+                SockRef::from(socket),
+                unconstrained(TcpStream::ready(socket, Interest::READABLE)).now_or_never(),
+            )
+        };
+        let (socket, ready) = match &self.0 {
+            State::Plain(socket) => of_tcp(socket),
+            State::Encrypted(stream) => of_tcp(stream.get_ref().0),
+            State::Unix(socket) => {
+                (SockRef::from(socket), unconstrained(socket.ready(Interest::READABLE)).now_or_never())
+            }
             State::Pipe(_) | State::New { .. } | State::Accepting(..) | State::Failed => return false,
         };
-        let ready = unconstrained(socket.ready(Interest::READABLE)).now_or_never();
         // Input can be read before the runtime has seen the event that came with it, so the socket is asked too.
         matches!(ready, Some(Ok(ready)) if ready.is_read_closed())
-            || match SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]) {
+            || match socket.peek(&mut [MaybeUninit::uninit()]) {
                 Ok(unread) => unread == 0,
                 Err(error) => error.kind() == ErrorKind::ConnectionReset,
             }
@@ -118,7 +132,9 @@ impl Stream {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             match &mut self.0 {
-                State::Plain(_) | State::Pipe(_) | State::Encrypted(_) => return Poll::Ready(Ok(())),
+                State::Plain(_) | State::Unix(_) | State::Pipe(_) | State::Encrypted(_) => {
+                    return Poll::Ready(Ok(()));
+                }
                 State::New { stream, acceptor, takes_plain, port } => {
                     let Some(new) = stream.as_mut() else { return Poll::Ready(Err(gone())) };
                     let mut first = [0];
@@ -168,6 +184,7 @@ impl AsyncRead for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
+            State::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
             State::Pipe(pipe) => Pin::new(pipe).poll_read(cx, buffer),
             State::Encrypted(stream) => Pin::new(stream).poll_read(cx, buffer),
             _ => Poll::Ready(Err(gone())),
@@ -180,6 +197,7 @@ impl AsyncWrite for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            State::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
             State::Pipe(pipe) => Pin::new(pipe).poll_write(cx, bytes),
             State::Encrypted(stream) => Pin::new(stream).poll_write(cx, bytes),
             _ => Poll::Ready(Err(gone())),
@@ -194,6 +212,7 @@ impl AsyncWrite for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            State::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             State::Pipe(pipe) => Pin::new(pipe).poll_write_vectored(cx, slices),
             State::Encrypted(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             _ => Poll::Ready(Err(gone())),
@@ -215,6 +234,7 @@ impl AsyncWrite for Stream {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            State::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
             State::Pipe(pipe) => Pin::new(pipe).poll_shutdown(cx),
             State::New { stream: Some(stream), .. } => Pin::new(stream).poll_shutdown(cx),
             State::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),

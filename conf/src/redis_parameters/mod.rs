@@ -231,8 +231,6 @@ pub static PARAMETERS: &[Parameter] = &[
     only("tls-session-cache-size", "20480", COUNT, NO_TLS),
     only("tls-session-cache-timeout", "300", COUNT, NO_TLS),
     only("tls-session-caching", "yes", YES_NO, NO_TLS),
-    never("unixsocket", ""),
-    never("unixsocketperm", "0"),
     kept("zset-max-listpack-entries", "128", LONG).also("zset-max-ziplist-entries"),
     kept("zset-max-listpack-value", "64", BYTES).also("zset-max-ziplist-value"),
 ];

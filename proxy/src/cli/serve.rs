@@ -33,7 +33,7 @@ use crate::http::Http;
 use crate::resources::available_memory::available;
 use crate::resources::caches;
 use crate::resources::descriptors::Descriptors;
-use crate::server::{DRAIN, Server};
+use crate::server::{DRAIN, Server, unix};
 use crate::shared::Shared;
 use crate::users::Pending;
 use crate::{metrics, telemetry};
@@ -53,6 +53,7 @@ struct Listeners {
     raft: Option<TcpListener>,
     http: Option<TcpListener>,
     sentinel: Option<TcpListener>,
+    unix: Option<(std::os::unix::net::UnixListener, unix::SocketFile)>,
 }
 
 /// The TLS settings of the client and HTTP ports.
@@ -169,11 +170,18 @@ fn install_observers(audit: &Audit) {
 fn bind(loaded: &Loaded) -> Result<Listeners, ConfigError> {
     let listen = &loaded.config.listen;
     let raft = loaded.config.cluster.enabled.then_some(listen.raft);
+    let options = loaded.config.extensions();
+    let bind_unix = |path| {
+        unix::bind(path, options.unix_socket_mode).map_err(|error| {
+            loaded.error("listen.unix_socket", format!("cannot listen on {}: {error}", path.display()))
+        })
+    };
     Ok(Listeners {
         resp: bind_one(loaded, "listen.resp", listen.resp)?,
         raft: raft.map(|address| bind_one(loaded, "listen.raft", address)).transpose()?,
         http: listen.http.map(|address| bind_one(loaded, "listen.http", address)).transpose()?,
         sentinel: listen.sentinel.map(|address| bind_one(loaded, "listen.sentinel", address)).transpose()?,
+        unix: options.unix_socket.as_deref().map(bind_unix).transpose()?,
     })
 }
 
@@ -243,6 +251,11 @@ async fn serve(
         tokio::net::TcpListener::from_std(listeners.resp).map_err(Failure::because("cannot listen"))?;
     let sentinel = listeners.sentinel.map(tokio::net::TcpListener::from_std).transpose();
     let sentinel = sentinel.map_err(Failure::because("cannot listen"))?;
+    let (unix, _socket_file) = listeners.unix.unzip();
+    let unix = unix
+        .map(tokio::net::UnixListener::from_std)
+        .transpose()
+        .map_err(Failure::because("cannot listen"))?;
     let server = Server::new(handle.clone(), Arc::clone(&reloader)).over(ports.resp);
     server.shared().users.enforce(pending);
     let backups = backups.map(|backups| backups.start(&server.shared()));
@@ -286,7 +299,7 @@ async fn serve(
         supervisor::stopping();
     };
     // Let in-flight writes run until their deadline.
-    server.run_with_sentinel(resp, sentinel, stop, DRAIN.max(config.raft.request_timeout)).await;
+    server.run_with(resp, sentinel, unix, stop, DRAIN.max(config.raft.request_timeout)).await;
     drop(backups);
     handle.shutdown().await;
     tracing::info!("stopped");

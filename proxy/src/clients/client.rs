@@ -254,6 +254,7 @@ impl Client {
         for (set, letter) in [
             (self.is_monitor(), 'O'),
             (self.is_replica(), 'S'),
+            (self.address == crate::server::unix::PEER, 'U'),
             (no_evict, 'e'),
             (shown.no_touch, 'T'),
             (self.is_subscriber(), 'P'),

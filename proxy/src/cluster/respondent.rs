@@ -12,6 +12,7 @@
 //! | 8 | what the member knows about data to adopt |
 //! | 9 | a client's command for a storage whose data is not adopted yet |
 //! | 10 | a summary of the member's data |
+//! | 11 | why the member refuses Redis replicas |
 //!
 //! An unknown topic or a malformed request gets an empty response.
 
@@ -24,6 +25,7 @@ use futures_util::future::join_all;
 use raft::Handle;
 use raft::boxed::Boxed;
 use raft::proxies::ProxyHandler;
+use raft::status::MemberStatus;
 use raft::types::NodeId;
 use serde::de::DeserializeOwned;
 
@@ -58,6 +60,8 @@ pub(crate) enum Topic {
     Relay = 9,
     /// [`super::content`]
     Content = 10,
+    /// [`crate::replicas`]
+    Replicas = 11,
 }
 
 /// The JSON answers of those members that give one within a second.
@@ -74,6 +78,20 @@ pub(crate) async fn ask_each<T: DeserializeOwned>(
         .zip(answers)
         .filter_map(|(id, answer)| Some((id, serde_json::from_slice(&answer.ok()?).ok()?)))
         .collect()
+}
+
+/// The answers of the members that have answered a status request, with this node's own.
+pub(crate) async fn ask_reachable<T: DeserializeOwned>(
+    handle: &Handle,
+    members: &[MemberStatus],
+    topic: Topic,
+    own: T,
+) -> BTreeMap<NodeId, T> {
+    let id = handle.status().id;
+    let others = members.iter().filter(|member| member.id != id && member.node.is_some());
+    let mut all = ask_each(handle, others.map(|member| member.id).collect(), topic).await;
+    all.insert(id, own);
+    all
 }
 
 /// Encodes a request.
@@ -97,6 +115,7 @@ pub(crate) struct Responder {
     pub(crate) eviction: Weak<Eviction>,
     pub(crate) handle: Weak<Handle>,
     pub(crate) adoption: Arc<Adoption>,
+    pub(crate) replicas: Arc<crate::replicas::Replicas>,
     pub(crate) sentinel_address: Bytes,
     pub(crate) backups: Arc<crate::backup::status::Status>,
 }
@@ -104,7 +123,8 @@ pub(crate) struct Responder {
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
         use Topic::{
-            Adoption, Backup, Blocked, Content, Eviction, PubSub, PubSubAfter, Relay, Sentinel, Settings,
+            Adoption, Backup, Blocked, Content, Eviction, PubSub, PubSubAfter, Relay, Replicas, Sentinel,
+            Settings,
         };
         let code = question.try_get_u8().ok()?;
         Some(
@@ -119,6 +139,7 @@ impl Responder {
                 Adoption,
                 Relay,
                 Content,
+                Replicas,
             ]
             .into_iter()
             .find(|topic| *topic as u8 == code)?
@@ -133,6 +154,7 @@ impl Responder {
                     self.settings.upgrade()?.refresh_after(question.try_get_u64_le().ok()?).await;
                     Bytes::new()
                 }
+                Replicas => serde_json::to_vec(&self.replicas.refusals.causes()).ok()?.into(),
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
                 Eviction => self.eviction.upgrade()?.respond(&question),

@@ -30,9 +30,10 @@ pub(super) const BACKUP_FAILING: Kind =
     Kind("backup-failing", WARNING, "docs/backup-schedule.md#when-the-destination-fails");
 pub(super) const RESTORE_CHECK_FAILED: Kind =
     Kind("restore-check-failed", WARNING, "docs/backup-schedule.md#test-restores");
+pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/export.md");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 17] = [
+pub(super) const ALL: [Kind; 18] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -50,6 +51,7 @@ pub(super) const ALL: [Kind; 17] = [
     BUSY,
     BACKUP_FAILING,
     RESTORE_CHECK_FAILED,
+    REPLICA_REFUSED,
 ];
 
 impl Kind {

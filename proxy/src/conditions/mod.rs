@@ -18,6 +18,7 @@ pub(crate) use self::kind::CRITICAL;
 pub(crate) use self::members::unavailability;
 use crate::cluster::adoption::gate::Route;
 use crate::cluster::content::Content;
+use crate::cluster::respondent::{Topic, ask_reachable};
 use crate::shared::Shared;
 
 const SCRAPE_WAIT: Duration = Duration::from_millis(50);
@@ -70,6 +71,11 @@ impl Verdict {
         }
         conditions.extend(of_service(shared).await.into_iter().flatten());
         conditions.extend(of_detaching(shared, &members).await);
+        for (id, causes) in
+            ask_reachable(&shared.handle, &members, Topic::Replicas, shared.replicas.refusals.causes()).await
+        {
+            conditions.extend(causes.iter().map(|cause| kind::REPLICA_REFUSED.on(id, cause)));
+        }
         conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));
         Self { members, conditions, contents }
     }

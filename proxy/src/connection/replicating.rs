@@ -16,7 +16,7 @@ use super::socket::{Event, Socket};
 use crate::clients::Directive;
 use crate::replicas::Replica;
 use crate::replicas::handshake::{Start, Synchronization};
-use crate::replicas::transfer::{Part, Transfer};
+use crate::replicas::transfer::{Error, Part, Transfer};
 use crate::resp::Requests;
 use crate::resp::lookup::find;
 
@@ -167,6 +167,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
                 self.replica.inspect(|replica| replica.continue_after(self.snapshot_index));
             }
             Part::End(Err(error)) => {
+                if let (Some(replica), Error::Export(error)) = (self.replica, &error) {
+                    self.caller.shared.replicas.refusals.note(replica.target, error);
+                }
                 // Once the transfer has started, an error reply would be read as part of the file.
                 if self.phase == Phase::Preparing {
                     self.socket.answer(self.caller, &Reply::Error(format!("ERR {error}").into()));

@@ -107,6 +107,22 @@ impl Eviction {
         self.refuses_writes(&config).unwrap_or_else(is_passed)
     }
 
+    /// The size that `maxmemory` counts.
+    pub(crate) fn counted_bytes(&self) -> u64 {
+        let storage = self.handle.adapter();
+        self.is_on().then(|| storage.live_bytes()).flatten().unwrap_or_else(|| storage.data_bytes())
+    }
+
+    fn is_on(&self) -> bool {
+        self.refuses_writes(&self.config.load()).is_some()
+    }
+
+    pub(crate) fn publish_metrics(&self) {
+        metrics::gauge!("raft_proxy_data_bytes").set(self.counted_bytes() as f64);
+        metrics::gauge!("raft_proxy_data_limit_bytes").set(self.config.load().limits.max_data_bytes as f64);
+        metrics::gauge!("raft_proxy_eviction_enabled").set(u8::from(self.is_on()));
+    }
+
     /// The leader's verdict on writes that add data; none if eviction is off.
     fn refuses_writes(&self, config: &ClusterConfig) -> Option<bool> {
         let settings = Settings::of(config)?;

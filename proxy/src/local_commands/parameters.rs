@@ -65,6 +65,25 @@ const ALIASES: &[Alias] = &[
         read: |_| Err(IMMUTABLE.into()),
     },
     Alias {
+        name: "unixsocket",
+        option: "listen.unix_socket",
+        get: |c| {
+            c.extensions().unix_socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
+        },
+        read: any_text,
+    },
+    Alias {
+        name: "unixsocketperm",
+        option: "listen.unix_socket_mode",
+        get: |c| {
+            format!(
+                "{:o}",
+                c.extensions().unix_socket.as_ref().map_or(0, |_| c.extensions().unix_socket_mode)
+            )
+        },
+        read: any_text,
+    },
+    Alias {
         name: "logfile",
         option: "log.file",
         get: |c| c.log.file.as_ref().map(|file| file.display().to_string()).unwrap_or_default(),

@@ -141,6 +141,9 @@ pub static CATALOG: &[Metric] = &[
     // The storage
     every("raft_proxy_storage_up", Gauge, "1 if the storage can read and write."),
     every("raft_proxy_storage_bytes", Gauge, "The size of the data on disk, as estimated by the storage."),
+    every("raft_proxy_data_bytes", Gauge, "The size of the data that maxmemory counts."),
+    every("raft_proxy_data_limit_bytes", Gauge, "The value of maxmemory; 0 for no limit."),
+    every("raft_proxy_eviction_enabled", Gauge, "1 if keys are evicted at that limit."),
     every("raft_proxy_storage_file_reads_total", Counter, "Look-ups and seeks that have missed the block cache and read a table file."),
     every("raft_proxy_storage_reads_wait", Gauge, "1 if recent reads of table files have waited for the disk."),
     every("raft_proxy_storage_write_stalled", Gauge, "1 while RocksDB slows or stops writes."),

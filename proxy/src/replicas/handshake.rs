@@ -97,6 +97,11 @@ pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<O
     let oldest = if shared.config.load().listen.redis_6_replicas { Target::Redis62 } else { Target::Redis70 };
     // A replica is sent the field deadlines afterwards, but a file must hold them.
     let target = handshake.target.unwrap_or(if handshake.is_rdb_only { Target::Redis8 } else { oldest });
+    if !handshake.is_rdb_only
+        && let Some(cause) = shared.replicas.refusals.check(target, shared.handle.adapter()).await
+    {
+        return Err(Stop::say(format!("NOMASTERLINK {cause}")));
+    }
     context.client.set_replica(true);
     let client = shared.clients.get(context.client.id).filter(|_| !handshake.is_rdb_only);
     let replica = client.map(|client| Replica::new(client, handshake.port, target, shared.config.clone()));

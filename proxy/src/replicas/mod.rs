@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`handshake`] | `REPLCONF`, `SYNC` and `PSYNC` |
 //! | [`replica`] | the queue and the offsets of one replica |
+//! | [`refusals`] | replicas that cannot store the data |
 //! | [`backlog`] | what a replica may need again |
 //! | [`transfer`] | converts the snapshot while it is sent |
 //!
@@ -15,6 +16,7 @@
 
 mod backlog;
 pub(crate) mod handshake;
+mod refusals;
 mod replica;
 pub(crate) mod transfer;
 
@@ -34,6 +36,7 @@ const MAX_CLOSED: usize = 8;
 pub(crate) struct Replicas {
     config: Live,
     all: RwLock<Vec<Arc<Replica>>>,
+    pub(crate) refusals: refusals::Refusals,
 }
 
 /// A replica counts as connected until this is dropped.
@@ -44,7 +47,7 @@ pub(crate) struct Joined {
 
 impl Replicas {
     pub(crate) fn new(config: Live) -> Self {
-        Self { config, all: RwLock::default() }
+        Self { config, all: RwLock::default(), refusals: refusals::Refusals::default() }
     }
 
     /// The connected replicas, oldest first.

@@ -21,7 +21,7 @@ pub(crate) struct Replica {
     client: Arc<Client>,
     /// The port on which it serves clients.
     port: u16,
-    target: Target,
+    pub(crate) target: Target,
     state: Mutex<State>,
 }
 

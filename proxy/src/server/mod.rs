@@ -1,9 +1,10 @@
 //! The RESP server: accepts and serves connections, and drains them at shutdown.
 //!
-//! [`socket`] sets up a client's socket. [`stalls`] detects that the process was paused.
+//! [`socket`] sets up a client's socket, and [`unix`] the Unix socket. [`stalls`] detects that the process was paused.
 
 pub(crate) mod socket;
 pub(crate) mod stalls;
+pub(crate) mod unix;
 
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -13,7 +14,8 @@ use std::time::Duration;
 use futures_util::future::OptionFuture;
 use raft::Handle;
 use raft::listener::{Accepted, Limits, Listener, Refusal, RejectionCounter, Slot};
-use tokio::net::{TcpListener, TcpStream};
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::task::JoinSet;
 use tokio_util::task::TaskTracker;
 
@@ -72,14 +74,15 @@ impl Server {
         shutdown: impl Future<Output = ()>,
         drain: Duration,
     ) -> bool {
-        self.run_with_sentinel(listener, None, shutdown, drain).await
+        self.run_with(listener, None, None, shutdown, drain).await
     }
 
-    /// Like `run`, but also serves the `listen.sentinel` socket.
-    pub(crate) async fn run_with_sentinel(
+    /// Like `run`, but also serves `listen.sentinel` and `listen.unix_socket`.
+    pub(crate) async fn run_with(
         &self,
         listener: TcpListener,
         sentinel: Option<TcpListener>,
+        unix: Option<UnixListener>,
         shutdown: impl Future<Output = ()>,
         drain: Duration,
     ) -> bool {
@@ -95,9 +98,11 @@ impl Server {
         let sentinel = sentinel.map(|socket| listener.beside("sentinel", socket));
         tokio::select! {
             () = leaving => {}
-            () = self.accept(listener, false) => {}
-            Some(()) = OptionFuture::from(sentinel.map(|listener| self.accept(listener, true))) => {}
+            () = self.accept(&listener, false) => {}
+            Some(()) = OptionFuture::from(sentinel.as_ref().map(|listener| self.accept(listener, true))) => {}
+            Some(()) = OptionFuture::from(unix.map(|socket| self.accept_unix(&listener, socket))) => {}
         }
+        drop((listener, sentinel));
         self.connections.close();
         self.shared.clients.ask_all(Directive::Drain);
         let drained = async {
@@ -130,13 +135,29 @@ impl Server {
     }
 
     /// Serves the connections of a listener. Never returns.
-    async fn accept(&self, listener: Listener, is_sentinel: bool) {
+    async fn accept(&self, listener: &Listener, is_sentinel: bool) {
         loop {
             match listener.accept(|| self.limits()).await {
                 Accepted::Connection(stream, address, slot) => {
                     self.serve(listener.door(), stream, address, slot, is_sentinel)
                 }
-                Accepted::TurnedAway(stream, refusal) => self.turn_away(&stream, refusal),
+                Accepted::TurnedAway(stream, refusal) => self.turn_away(&SockRef::from(&stream), refusal),
+            }
+        }
+    }
+
+    /// Serves the Unix socket within the limits of `listener`. Never returns.
+    async fn accept_unix(&self, listener: &Listener, socket: UnixListener) {
+        // Cluster and Sentinel replies name this address if the node advertises none.
+        let local = SocketAddr::new(unix::PEER.ip(), self.shared.config.load().listen.resp.port());
+        loop {
+            match listener.accept_unix(&socket, || self.limits()).await {
+                (stream, Ok(slot)) => {
+                    let client = self.shared.clients.add(unix::PEER, local, stream.as_raw_fd());
+                    let connection = Connection::new(self.shared(), client, tls::Stream::unix(stream), slot);
+                    self.spawn(connection, listener.door(), unix::PEER);
+                }
+                (stream, Err(refusal)) => self.turn_away(&SockRef::from(&stream), refusal),
             }
         }
     }
@@ -155,14 +176,14 @@ impl Server {
         }
     }
 
-    fn turn_away(&self, stream: &TcpStream, refusal: Refusal) {
+    fn turn_away(&self, socket: &SockRef<'_>, refusal: Refusal) {
         self.shared.stats.turned_away();
         let text = match refusal {
             Refusal::TooManyFromAddress => TOO_MANY_FROM_ADDRESS,
             Refusal::TooMany | Refusal::Silent | Refusal::Unproven => TOO_MANY,
         };
         // This fits in a new socket's send buffer. If the write fails, the client still sees the close.
-        let _ = stream.try_write(format!("-{text}\r\n").as_bytes());
+        let _ = socket.send(format!("-{text}\r\n").as_bytes());
     }
 
     fn serve(
@@ -196,6 +217,10 @@ impl Server {
         let client = self.shared.clients.add(address, local, stream.as_raw_fd());
         let connection = Connection::new(Arc::clone(&self.shared), client, self.tls.accept(stream), slot)
             .at_sentinel(is_sentinel);
+        self.spawn(connection, door, address);
+    }
+
+    fn spawn(&self, connection: Connection<tls::Stream>, door: Arc<RejectionCounter>, address: SocketAddr) {
         self.connections.spawn(async move {
             if let Some(refusal) = connection.run().await {
                 door.turn_away(refusal, format_args!("from {}", address.ip()));

@@ -36,6 +36,7 @@ pub(super) fn respond_to_proxies(shared: &Shared) {
         eviction: Arc::downgrade(&shared.eviction),
         backups: Arc::clone(&shared.backups),
         subscriptions: Arc::clone(&shared.pubsub.here),
+        replicas: Arc::clone(&shared.replicas),
         heard: Arc::default(),
         in_log: Arc::downgrade(&shared.pubsub.in_log),
         settings: Arc::downgrade(&shared.settings),

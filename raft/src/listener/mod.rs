@@ -15,13 +15,13 @@ pub mod log_limiter;
 pub mod slots;
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use metrics::Counter;
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 pub use auth_throttle::AuthThrottle;
 pub use log_limiter::LogLimiter;
@@ -138,15 +138,37 @@ impl Listener {
     pub async fn accept(&self, limits: impl Fn() -> Limits) -> Accepted {
         self.slots.settle().await;
         let (stream, address) = self.acceptor.accept().await;
-        match self.slots.take(address.ip(), &limits()) {
-            Ok(Granted::Free(slot)) => Accepted::Connection(stream, address, slot),
+        match self.admit(address.ip(), &limits()) {
+            Ok(slot) => Accepted::Connection(stream, address, slot),
+            Err(refusal) => Accepted::TurnedAway(stream, refusal),
+        }
+    }
+
+    /// Like [`Self::accept`], on a Unix socket whose connections count as those from the loopback address.
+    pub async fn accept_unix(
+        &self,
+        socket: &UnixListener,
+        limits: impl Fn() -> Limits,
+    ) -> (UnixStream, Result<Slot, Refusal>) {
+        self.slots.settle().await;
+        loop {
+            match socket.accept().await {
+                Ok((stream, _)) => return (stream, self.admit(Ipv4Addr::LOCALHOST.into(), &limits())),
+                Err(error) => self.acceptor.failed(&error).await,
+            }
+        }
+    }
+
+    fn admit(&self, from: IpAddr, limits: &Limits) -> Result<Slot, Refusal> {
+        match self.slots.take(from, limits) {
+            Ok(Granted::Free(slot)) => Ok(slot),
             Ok(Granted::Evicted(slot, age)) => {
                 self.door.turn_away(Refusal::Silent, format_args!("one {age:.1?} old"));
-                Accepted::Connection(stream, address, slot)
+                Ok(slot)
             }
             Err(refusal) => {
-                self.door.turn_away(refusal, format_args!("from {}", address.ip()));
-                Accepted::TurnedAway(stream, refusal)
+                self.door.turn_away(refusal, format_args!("from {from}"));
+                Err(refusal)
             }
         }
     }

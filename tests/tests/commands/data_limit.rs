@@ -149,3 +149,26 @@ fn write_rejected_by_one_node_is_applied_on_none() {
     free.check(&[("GET a", "null")]);
     cluster.assert_equal_digests();
 }
+
+#[test]
+fn info_and_a_metric_give_the_size_that_the_limit_counts() {
+    for policy in ["noeviction", "allkeys-lru"] {
+        let solo = tests::solo::Solo::start(&[
+            ("limits.max_data_bytes", "30MiB"),
+            ("limits.eviction_policy", policy),
+        ]);
+        let used = || solo.info("maxmemory_used").parse::<u64>().unwrap();
+        assert!(used() < 1000, "{}", used());
+        let value: Vec<u8> = (0..1_000_000).map(|_| rand::random()).collect();
+        solo.client().call(&[b"SET", b"k", &value]);
+        assert!((990_000..1_010_000).contains(&used()), "{}", used());
+        let scrape = tests::http::get(&solo.http, "/metrics").body;
+        for line in [
+            format!("data_bytes {}", used()),
+            format!("data_limit_bytes {}", 30 << 20),
+            format!("eviction_enabled {}", u8::from(policy != "noeviction")),
+        ] {
+            assert!(scrape.contains(&format!("raft_proxy_{line}\n")), "{line}");
+        }
+    }
+}

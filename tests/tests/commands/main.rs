@@ -3,6 +3,7 @@
 mod blocking;
 mod busy;
 mod command_table;
+mod cursors;
 mod data_limit;
 mod databases;
 mod deadlines;

@@ -441,6 +441,7 @@ fn wrapper_commands_emit_the_events_of_their_inner_commands() {
         "raft.as",
         "raft.source",
         "raft.readonly",
+        "raft.replacekey",
         "raft.watch",
         "raft.cache_script",
     ];

@@ -168,6 +168,9 @@ fn every_discovery_reply_agrees_on_the_roles() {
                     format!(r#"["slave", "127.0.0.1", :{leader}, "connected""#),
                     "role:slave".into(),
                     format!("master_port:{leader}"),
+                    "master_last_io_seconds_ago:".into(),
+                    "slave_read_repl_offset:".into(),
+                    "replica_announced:1".into(),
                     r#""role", "replica""#.into(),
                 ];
             }

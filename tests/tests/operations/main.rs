@@ -20,3 +20,4 @@ mod slips;
 mod source_rules;
 mod strangers;
 mod tls;
+mod unix_socket;

@@ -50,7 +50,7 @@ pub(super) fn write(shared: &Shared, scripts: i64, text: &mut String) {
     let memory = Memory::now(shared);
     let total = shared.clients.memory.bytes(MemoryBound::Percent(100)) as u64;
     let config = shared.config.load();
-    let most = config.limits.max_data_bytes;
+    let (most, counted) = (config.limits.max_data_bytes, shared.eviction.counted_bytes());
     let freed = shared.stats.freed_later(shared.handle.adapter().listeners().activity());
     lines(
         text,
@@ -71,10 +71,12 @@ pub(super) fn write(shared: &Shared, scripts: i64, text: &mut String) {
             ("number_of_cached_scripts", &scripts),
             ("maxmemory", &most),
             ("maxmemory_human", &human(most)),
+            ("maxmemory_used", &counted),
+            ("maxmemory_used_perc", &format!("{:.2}%", percent(counted, most))),
             ("maxmemory_policy", &config.limits.eviction_policy.name()),
             ("mem_fragmentation_ratio", &"1.00"),
             ("mem_fragmentation_bytes", &0),
-            ("mem_not_counted_for_evict", &0),
+            ("mem_not_counted_for_evict", &memory.used.saturating_sub(counted)),
             ("mem_replication_backlog", &0),
             ("mem_total_replication_buffers", &0),
             ("mem_clients_slaves", &0),

@@ -82,31 +82,46 @@ pub(super) async fn replication(shared: &Shared, text: &mut String) {
     let kept = status.last_log.saturating_sub(status.purged);
     let (role, followed) = (RedisRole::of(shared), sources::state(shared).await);
     lines(text, &[("role", &if matches!(role, RedisRole::Master(_)) { "master" } else { "slave" })]);
+    let members = shared.handle.health_view().members;
+    let silence = |id| {
+        members.iter().find(|member| member.id == id)?.heard_ms.map(|millis| (millis / 1000).cast_signed())
+    };
     match (&role, &followed) {
         (RedisRole::Replica(None), _) => {
-            lines(text, &[("master_host", &"?"), ("master_port", &0), ("master_link_status", &"down")])
+            // The link has been down since this node last heard a majority.
+            let voters = members.iter().filter(|member| member.voter);
+            let mut silences: Vec<_> = voters
+                .clone()
+                .filter_map(|it| if it.id == status.id { Some(0) } else { silence(it.id) })
+                .collect();
+            silences.sort_unstable();
+            link_to_leader(("?", 0), "down", -1, &status, text);
+            lines(
+                text,
+                &[("master_link_down_since_seconds", silences.get(voters.count() / 2).unwrap_or(&-1))],
+            );
         }
         (_, Some(followed)) => sources::write_link(followed, text),
-        (RedisRole::Replica(Some(leader)), None) => lines(
-            text,
-            &[
-                ("master_host", &leader.host),
-                ("master_port", &leader.port),
-                ("master_link_status", &"up"),
-                ("master_sync_in_progress", &0),
-                ("slave_repl_offset", &status.applied),
-                ("slave_priority", &100),
-                ("slave_read_only", &0),
-            ],
-        ),
+        (RedisRole::Replica(Some(leader)), None) => {
+            link_to_leader(
+                (&leader.host, leader.port),
+                "up",
+                status.leader.and_then(silence).unwrap_or(0),
+                &status,
+                text,
+            );
+        }
         (RedisRole::Master(_), None) => {}
     }
     let replicas = if let RedisRole::Master(replicas) = role { replicas } else { Vec::new() };
     lines(text, &[("connected_slaves", &replicas.len())]);
     for (index, node) in replicas.iter().enumerate() {
         let line = format!(
-            "ip={},port={},state=online,offset={},lag=0",
-            node.place.host, node.place.port, node.applied
+            "ip={},port={},state=online,offset={},lag={}",
+            node.place.host,
+            node.place.port,
+            node.applied,
+            silence(node.id).unwrap_or(0)
         );
         lines(text, &[(&format!("slave{index}"), &line)]);
     }
@@ -127,6 +142,30 @@ pub(super) async fn replication(shared: &Shared, text: &mut String) {
     if let Some(followed) = followed {
         sources::write(&followed.sources, text);
     }
+}
+
+fn link_to_leader(
+    (host, port): (&str, u16),
+    state: &str,
+    silence: i64,
+    status: &raft::status::NodeStatus,
+    text: &mut String,
+) {
+    lines(
+        text,
+        &[
+            ("master_host", &host),
+            ("master_port", &port),
+            ("master_link_status", &state),
+            ("master_last_io_seconds_ago", &silence),
+            ("master_sync_in_progress", &0),
+            ("slave_read_repl_offset", &status.last_log),
+            ("slave_repl_offset", &status.applied),
+            ("slave_priority", &100),
+            ("slave_read_only", &0),
+            ("replica_announced", &1),
+        ],
+    );
 }
 
 pub(super) fn cpu(text: &mut String) {

@@ -220,3 +220,33 @@ fn a_server_without_vector_sets_is_refused_by_name() {
         client.check(&[("FLUSHALL", "+OK")]);
     }
 }
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn a_replica_without_vector_sets_costs_no_snapshots_until_they_are_gone() {
+    let cluster = Cluster::start(&[Engine::StandIn, Engine::Embedded]);
+    cluster.wait_for_newest_version();
+    let [mut client, mut other] = [0, 1].map(|node| Client::connect(cluster.nodes[node].port));
+    let fill: String = (0..5000).map(|number| format!(" k{number} v")).collect();
+    client.check(&[
+        (&format!("MSET{fill}"), "+OK"),
+        ("VADD films VALUES 1 1 a", ":1"),
+        ("COPY films books", ":1"),
+    ]);
+    let valkey =
+        Stock::start(Flavor::Valkey9, &["--replicaof", "127.0.0.1", &cluster.nodes[0].port.to_string()]);
+    let refusals = || valkey.log().matches("NOMASTERLINK database 0 has a vector set").count();
+    for key in ["films", "books"] {
+        let before = refusals();
+        wait_for("two more attempts", || refusals() >= before + 2);
+        assert!(client.ask("INFO stats").contains("sync_full:1\\r"));
+        let conditions = other.ask("RAFT.STATUS CONDITIONS");
+        assert!(
+            conditions.contains("which valkey-9 cannot store") && !conditions.contains(key),
+            "{conditions}"
+        );
+        client.check(&[(&format!("DEL {key}"), ":1")]);
+    }
+    valkey.client().await_info("replication", "master_link_status:up");
+    assert!(!other.ask("RAFT.STATUS CONDITIONS").contains("replica-refused"));
+}

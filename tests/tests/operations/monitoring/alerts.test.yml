@@ -46,6 +46,18 @@ tests:
       - {series: 'raft_proxy_rejected_connections_total{job="raft-proxy", instance="bad"}', values: 0+1x30}
       - {series: 'raft_proxy_tls_certificate_expiry_timestamp_seconds{job="raft-proxy", instance="good", port="raft"}', values: 9000000x30}
       - {series: 'raft_proxy_tls_certificate_expiry_timestamp_seconds{job="raft-proxy", instance="bad", port="raft"}', values: 600000x30}
+      - {series: 'raft_proxy_data_bytes{job="raft-proxy", instance="good"}', values: 90x30}
+      - {series: 'raft_proxy_data_limit_bytes{job="raft-proxy", instance="good"}', values: 100x30}
+      - {series: 'raft_proxy_eviction_enabled{job="raft-proxy", instance="good"}', values: 0x30}
+      - {series: 'raft_proxy_data_bytes{job="raft-proxy", instance="bad"}', values: 91x30}
+      - {series: 'raft_proxy_data_limit_bytes{job="raft-proxy", instance="bad"}', values: 100x30}
+      - {series: 'raft_proxy_eviction_enabled{job="raft-proxy", instance="bad"}', values: 0x30}
+      - {series: 'raft_proxy_data_bytes{job="raft-proxy", instance="unlimited"}', values: 91x30}
+      - {series: 'raft_proxy_data_limit_bytes{job="raft-proxy", instance="unlimited"}', values: 0x30}
+      - {series: 'raft_proxy_eviction_enabled{job="raft-proxy", instance="unlimited"}', values: 0x30}
+      - {series: 'raft_proxy_data_bytes{job="raft-proxy", instance="cache"}', values: 99x30}
+      - {series: 'raft_proxy_data_limit_bytes{job="raft-proxy", instance="cache"}', values: 100x30}
+      - {series: 'raft_proxy_eviction_enabled{job="raft-proxy", instance="cache"}', values: 1x30}
       - {series: 'raft_proxy_audit_failing{job="raft-proxy", instance="good"}', values: 0x30}
       - {series: 'raft_proxy_audit_failing{job="raft-proxy", instance="bad"}', values: 1x30}
       - {series: 'raft_proxy_alarm{job="raft-proxy", instance="good", name="corrupt"}', values: 0x30}
@@ -131,6 +143,11 @@ tests:
         exp_alerts:
           - exp_labels: {job: "raft-proxy", instance: "bad", port: "raft", severity: "warning"}
             exp_annotations: {summary: "The raft certificate of bad expires within two weeks."}
+      - alertname: KiwiRaftDataNearLimit
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "The data of bad exceeds 90% of maxmemory, at which writes are refused."}
       - alertname: KiwiRaftAuditLogFailing
         eval_time: 30m
         exp_alerts:
