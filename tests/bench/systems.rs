@@ -74,10 +74,23 @@ pub(crate) struct Systems {
 }
 
 /// The valid values of `--systems`.
-pub(crate) const NAMES: [&str; 10] =
-    ["leader", "follower", "alone", "tls", "redis", "valkey", "etcd", "kiwi", "on-kiwi", "on-kiwi-uncached"];
+pub(crate) const NAMES: [&str; 11] = [
+    "leader",
+    "follower",
+    "alone",
+    "tls",
+    "redis",
+    "redis-replicated",
+    "valkey",
+    "etcd",
+    "kiwi",
+    "on-kiwi",
+    "on-kiwi-uncached",
+];
 /// The system that those without a Kiwi are compared with.
 const LEADER: &str = "raft-proxy ×3, leader";
+/// The options with which a Redis syncs each write.
+pub(crate) const ALWAYS_SYNC: [&str; 4] = ["--appendonly", "yes", "--appendfsync", "always"];
 
 impl System {
     /// A system that takes Redis commands on a port, without TLS.
@@ -186,6 +199,9 @@ impl Systems {
         if wanted("redis") {
             systems.start_stock("redis", Flavor::Redis7);
         }
+        if wanted("redis-replicated") {
+            systems.start_replicated();
+        }
         if wanted("valkey") {
             systems.start_stock("valkey", Flavor::Valkey9);
         }
@@ -204,13 +220,14 @@ impl Systems {
         systems
     }
 
-    /// Starts three nodes with these settings, and a Redis, in this order.
+    /// Starts three nodes with these settings, a Redis, and a Redis with two replicas, in this order.
     pub(crate) fn beside_redis(settings: &[(&str, &str)]) -> Self {
         let (cluster, system) = nodes(3, settings);
         let mut systems = Self::default();
         systems.systems.push(system);
         systems.clusters.push(cluster);
-        systems.start_stock("redis", Flavor::Redis7);
+        systems.start_stock("redis", Flavor::Redis8);
+        systems.start_replicated();
         systems
     }
 
@@ -301,10 +318,23 @@ impl Systems {
     }
 
     fn start_stock(&mut self, name: &str, flavor: Flavor) {
-        let stock = Stock::start(flavor, &["--appendonly", "yes", "--appendfsync", "always"]);
+        let stock = Stock::start(flavor, &ALWAYS_SYNC);
         let (name, beside) = (format!("{name} ×1, appendfsync always"), LEADER.to_owned());
         self.systems.push(System { name, beside, ..System::at(stock.port, vec![stock.pid()]) });
         self.stocks.push(stock);
+    }
+
+    fn start_replicated(&mut self) {
+        // A replica that falls behind must not save its work by a new snapshot.
+        let start = |options: &[&str]| Stock::start(Flavor::Redis8, &[&ALWAYS_SYNC, options].concat());
+        let primary = start(&["--client-output-buffer-limit", "replica", "0", "0", "0"]);
+        let replicas = [(); 2].map(|()| start(&["--replicaof", "127.0.0.1", &primary.port.to_string()]));
+        primary.client().check(&[("SET ready 1", "+OK"), ("WAITAOF 1 2 0", "[:1, :2]")]);
+        let system =
+            System::at(primary.port, [&primary].into_iter().chain(&replicas).map(Stock::pid).collect());
+        let (name, beside) = ("redis ×3, appendfsync always".to_owned(), LEADER.to_owned());
+        self.systems.push(System { name, beside, ..system });
+        self.stocks.extend([primary].into_iter().chain(replicas));
     }
 
     fn start_etcd(&mut self) {

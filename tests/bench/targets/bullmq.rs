@@ -23,7 +23,7 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
 
 fn compare(plan: &Plan) -> Result<Measured, String> {
     let systems = Systems::beside_redis(&plan.settings());
-    let [cluster, redis] = systems.all() else { panic!("a cluster and a Redis") };
+    let [cluster, redis, ..] = systems.all() else { panic!("a cluster and a Redis") };
     let jobs = plan.options.jobs.unwrap_or(plan.by_form(20_000, 3000)).max(1);
     run_jobs(cluster, WARM_UP_JOBS)?;
     run_jobs(redis, WARM_UP_JOBS)?;

@@ -5,6 +5,7 @@ mod bloom;
 mod bullmq;
 mod churn;
 mod cold;
+mod commands;
 mod kiwi;
 mod large;
 mod latency;
@@ -34,9 +35,11 @@ enum Part {
     All,
     /// CPU time per command with N and with 10 N elements.
     Scaling,
+    /// CPU time of every data command relative to Redis 8, with 1,000 and 100,000 elements.
+    Commands,
     /// CPU time per step before and after many elements have passed through.
     Churn,
-    /// Throughput of three nodes, and the CPU time of the busiest, relative to one Redis.
+    /// Throughput of three nodes, and the CPU time of the busiest, relative to a single and a replicated Redis.
     Rates,
     /// The latency of a write in round trips, with 10 ms and 100 ms between the nodes.
     RoundTrips,
@@ -154,6 +157,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     let (mut table, mut others) = (Table::default(), ExternalLoad::default());
     if is_selected(Part::Scaling) {
         scaling::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Commands) {
+        commands::measure(&plan, &mut table);
     }
     if is_selected(Part::Churn) {
         churn::measure(&plan, &mut table);

@@ -9,15 +9,17 @@
 //! | `new` | the element after the window |
 //! | `old` | the lowest element; a step that uses it must remove it and add `new`, and the window moves on |
 //! | `n`, `half`, `half+9`, `index` | the number of elements, two middle indexes, and a random index |
+//! | `any` | another random number at each use |
 //! | `cursor` | a scan cursor from the middle of an iteration |
 
+use std::any::Any;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use tests::cluster::Cluster;
 use tests::process::cpu_seconds;
 use tests::process::waits_for_disk;
 use tests::raw::Client;
+use tests::stock::Stock;
 
 use crate::data::{Data, Keys};
 use crate::systems;
@@ -38,15 +40,24 @@ pub(super) struct Probe {
     /// The lowest element of the window.
     pub first: u64,
     random: Keys,
-    cluster: Cluster,
+    port: u16,
+    pid: u32,
+    _server: Box<dyn Any>,
 }
 
 impl Probe {
     pub(super) fn start(size: u64, settings: &[(&str, &str)]) -> Self {
         let (cluster, _) = systems::nodes(1, settings);
-        let connection = Connection::open(cluster.nodes[0].port);
+        Self::new(size, cluster.nodes[0].port, cluster.pid(0), Box::new(cluster))
+    }
+
+    pub(super) fn of_stock(size: u64, stock: Stock) -> Self {
+        Self::new(size, stock.port, stock.pid(), Box::new(stock))
+    }
+
+    fn new(size: u64, port: u16, pid: u32, server: Box<dyn Any>) -> Self {
         let random = Keys::new(0, Data { keys: size - 10, value: 0 });
-        Self { connection, size, first: FIRST, random, cluster }
+        Self { connection: Connection::open(port), size, first: FIRST, random, port, pid, _server: server }
     }
 
     /// Deletes all keys, runs `setup`, and fills the window with the template `add`.
@@ -58,13 +69,13 @@ impl Probe {
 
     /// Waits until the node has finished its background work, which would otherwise be charged to the next steps.
     pub(super) fn settle(&self) {
-        settle(&[self.cluster.pid(0)]);
+        settle(&[self.pid]);
     }
 
     /// Repeats a step for `time`, or `max_steps` times if that ends sooner. Returns CPU microseconds per step.
     pub(super) fn sample(&mut self, step: &str, time: Duration, max_steps: u64) -> Result<f64, String> {
         let cursor = self.middle_cursor(step)?;
-        let pid = self.cluster.pid(0);
+        let pid = self.pid;
         let (began, cpu_before) = (Instant::now(), cpu_seconds(pid));
         let (mut steps, mut pipeline) = (0, 1);
         while steps == 0 || (steps < max_steps && began.elapsed() < time) {
@@ -94,6 +105,7 @@ impl Probe {
             "half+9" => size / 2 + 9,
             "index" => index,
             "cursor" => cursor,
+            "any" => self.random.next() * size + self.random.next(),
             _ => panic!("unknown variable {name}"),
         });
         out.push(';');
@@ -102,7 +114,7 @@ impl Probe {
 
     fn middle_cursor(&self, step: &str) -> Result<u64, String> {
         let Some((scan, _)) = step.split_once("{cursor}") else { return Ok(0) };
-        let mut client = Client::connect(self.cluster.nodes[0].port);
+        let mut client = Client::connect(self.port);
         client.say(&format!("{scan}0 COUNT {}", self.size / 2));
         let reply = client.receive();
         let cursor =

@@ -1,4 +1,5 @@
-//! The throughput and CPU time of three nodes relative to one Redis with `appendfsync always`, measured in turn.
+//! The throughput and CPU time of three nodes beside Redis with `appendfsync always`, measured in turn: alone, with two
+//! replicas, and with these and `WAITAOF`.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -57,10 +58,10 @@ enum Request {
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
-    /// The minimum rate, relative to Redis.
+    /// The minimum rate, relative to the replicated Redis.
     target: f64,
-    /// The maximum CPU time of the busiest node, relative to Redis.
-    cpu_target: Option<f64>,
+    /// Each pipeline ends with a `WAITAOF` for one replica.
+    waits: bool,
     pub(super) clients: usize,
     pub(super) pipeline: usize,
     pub(super) setup: Setup,
@@ -73,10 +74,6 @@ impl Row {
         Self { name, pipeline: 1, request: Request::Text(text), ..NEW_KEYS }
     }
 
-    const fn cpu(self, target: f64) -> Self {
-        Self { cpu_target: Some(target), ..self }
-    }
-
     const fn one_client(self) -> Self {
         Self { clients: 1, ..self }
     }
@@ -87,31 +84,28 @@ impl Row {
 }
 
 const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, cpu_target: None, clients: CLIENTS, pipeline: PIPELINE, setup, request }
+    Row { name, target, waits: false, clients: CLIENTS, pipeline: PIPELINE, setup, request }
 }
 
 const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, cpu_target: None, clients: CLIENTS, pipeline: 1, setup, request }
+    Row { name, target, waits: false, clients: CLIENTS, pipeline: 1, setup, request }
 }
 
 pub(super) const ROWS: &[Row] = &[
-    pipelined("SET of 100 bytes", 0.75, Setup::Strings, Request::Operation(Operation::Set, STRINGS)).cpu(1.0),
+    pipelined("SET of 100 bytes", 1.1, Setup::Strings, Request::Operation(Operation::Set, STRINGS)),
     pipelined("SET EX", 0.5, Setup::Empty, Request::Text("SET session:{r} {any}-{any}-{any} EX 3600")),
     pipelined(
         "HSET of three fields",
-        0.6,
+        0.9,
         HASHES,
         Request::Text("HSET hash:{r} name user{r} visits {index} seen {any}"),
-    )
-    .cpu(1.2),
-    pipelined("LPUSH", 0.6, Setup::Empty, Request::Text("LPUSH list job:{any}")).cpu(1.2),
-    pipelined("RPOP", 0.6, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list"))
-        .cpu(1.2),
+    ),
+    pipelined("LPUSH", 0.9, Setup::Empty, Request::Text("LPUSH list job:{any}")),
+    pipelined("RPOP", 0.6, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list")),
     pipelined("XADD", 0.45, Setup::Empty, Request::Operation(Operation::XAdd, STRINGS)),
-    pipelined("SADD", 0.6, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}"))
-        .cpu(1.2),
-    pipelined("ZADD", 0.55, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")).cpu(1.5),
-    pipelined("limiter script", 0.6, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)).cpu(1.3),
+    pipelined("SADD", 0.6, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}")),
+    pipelined("ZADD", 0.9, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")),
+    pipelined("limiter script", 0.6, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)),
     pipelined("GET of 100 bytes", 0.85, Setup::Strings, Request::Operation(Operation::Get, STRINGS)),
     pipelined("HGETALL of three fields", 0.7, HASHES, Request::Text("HGETALL hash:{r}")),
     pipelined("ZRANGE of the first ten", 0.6, SORTED_SET, Request::Text("ZRANGE zset 0 9")),
@@ -126,19 +120,16 @@ pub(super) const ROWS: &[Row] = &[
         0.6,
         Setup::Supply("ZADD zset <<{e} member:{e}>>", ELEMENTS),
         Request::Text("ZPOPMIN zset"),
-    )
-    .cpu(1.2),
+    ),
     unpipelined("ZRANK among 100,000", 0.4, SORTED_SET, Request::Text("ZRANK zset member:{r}")),
     unpipelined(
         "SET of 10 KB",
-        0.55,
+        0.7,
         Setup::Empty,
         Request::Operation(Operation::Set, Data { keys: 10_000, value: 10_000 }),
-    )
-    .cpu(2.0),
-    unpipelined("SET, one client", 0.5, Setup::Strings, Request::Operation(Operation::Set, STRINGS))
-        .one_client()
-        .cpu(2.5),
+    ),
+    unpipelined("SET, one client", 0.8, Setup::Strings, Request::Operation(Operation::Set, STRINGS))
+        .one_client(),
     unpipelined("GET, one client", 0.5, Setup::Strings, Request::Operation(Operation::Get, STRINGS))
         .one_client(),
     pipelined("SET and GET in turn", 0.55, Setup::Strings, Request::Operation(Operation::SetGet, STRINGS)),
@@ -162,67 +153,64 @@ pub(super) struct Sample {
 }
 
 pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut ExternalLoad) {
-    let title = format!("Rates: three nodes beside one Redis with appendfsync always, {CLIENTS} clients");
     table.start(
-        &title,
-        &["pipeline", "ops/s", "Redis ops/s", "leader's CPU µs", "follower's", "Redis's", "ratio"],
+        &format!("Rates: three nodes beside Redis with appendfsync always, {CLIENTS} clients"),
+        &[
+            "pipeline",
+            "ops/s",
+            "leader's CPU µs",
+            "follower's",
+            "primary's",
+            "/ single",
+            "/ WAITAOF",
+            "/ replicated",
+        ],
     );
-    let mut busiest = Vec::new();
     for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
         // New servers for each row, so that none pays for the compactions or snapshots that another caused.
         let systems = Systems::beside_redis(&plan.settings());
-        let rate = compare(plan, row, systems.all(), others).map(|[rate, cpu]| {
-            busiest.extend(row.cpu_target.map(|target| (row.name, target, cpu)));
-            rate
-        });
-        table.row(row.name, Bound::AtLeast(row.target), rate);
-    }
-    table.start("CPU time per operation: the busiest node beside Redis", &["µs", "ratio"]);
-    for (name, target, cpu) in busiest {
-        table.row(name, Bound::AtMost(target), Ok(cpu));
+        table.row(row.name, Bound::AtLeast(row.target), compare(plan, row, systems.all(), others));
     }
 }
 
-/// Returns the ratios of the rate and of the busiest node's CPU time.
 fn compare(
     plan: &Plan,
     row: &Row,
     systems: &[System],
     others: &mut ExternalLoad,
-) -> Result<[Measured; 2], String> {
+) -> Result<Measured, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
-    let mut samples = [Vec::new(), Vec::new()];
+    let waiting = &Row { waits: true, ..*row };
+    let runs = [(&systems[0], row), (&systems[1], row), (&systems[2], row), (&systems[2], waiting)];
+    let mut samples = runs.map(|_| Vec::new());
     for round in 0..plan.rounds(5, 3) {
-        for (system, samples) in systems.iter().zip(&mut samples) {
+        for ((system, row), samples) in runs.into_iter().zip(&mut samples) {
             if row.needs_setup(round) {
                 prepare(system.port(), row.setup)?;
             }
             settle(&pids);
             let watch = Watch::begin(systems);
-            samples.push(runtime.block_on(sample(system, row, plan.sample_time(3.0, 0.6), round))?);
+            samples.push(runtime.block_on(sample(
+                system,
+                row,
+                plan.sample_time(3.0, 0.6),
+                2 * round + usize::from(row.waits),
+            ))?);
             others.add(watch.end(systems));
         }
     }
-    let [ours, redis] = &samples;
-    type Figure = fn(&Sample) -> f64;
-    let cell = |samples: &[Sample], of: Figure| figure(median(samples.iter().map(of).collect()));
-    let ratio =
-        |of: Figure| median(ours.iter().zip(redis).map(|(ours, redis)| of(ours) / of(redis)).collect());
-    let [rate, first, second, busiest]: [Figure; 4] = [
-        |sample| sample.per_second,
-        |sample| sample.cpu_by_process[0],
-        |sample| sample.cpu_by_process[1],
-        |sample| sample.cpu_by_process.iter().copied().fold(0.0, f64::max),
-    ];
-    let cells = [(ours, rate), (redis, rate), (ours, first), (ours, second), (redis, first)];
-    let details = std::iter::once(row.pipeline.to_string())
-        .chain(cells.map(|(samples, of)| cell(samples, of)))
-        .collect();
-    Ok([
-        Measured { details, value: ratio(rate) },
-        Measured { details: vec![cell(ours, busiest)], value: ratio(busiest) },
-    ])
+    let [ours, single, replicated, waited] = &samples;
+    let cpu = |samples: &[Sample], process: usize| {
+        median(samples.iter().map(|it| it.cpu_by_process[process]).collect())
+    };
+    let ratio = |redis: &[Sample]| {
+        median(ours.iter().zip(redis).map(|(ours, redis)| ours.per_second / redis.per_second).collect())
+    };
+    let rate = median(ours.iter().map(|sample| sample.per_second).collect());
+    let cells = [rate, cpu(ours, 0), cpu(ours, 1), cpu(replicated, 0), ratio(single), ratio(waited)];
+    let details = std::iter::once(row.pipeline.to_string()).chain(cells.map(figure)).collect();
+    Ok(Measured { details, value: ratio(replicated) })
 }
 
 pub(super) fn prepare(port: u16, setup: Setup) -> Result<(), String> {
@@ -309,9 +297,12 @@ impl<'a> Client<'a> {
     async fn round_trip(&mut self) -> Result<(), String> {
         self.request.clear();
         (0..self.row.pipeline).for_each(|_| self.write_request());
+        if self.row.waits {
+            template::encode("WAITAOF 1 1 0", &mut self.request);
+        }
         self.stream.write_all(&self.request).await.map_err(|error| error.to_string())?;
         let is_pair = matches!(self.row.request, Request::Operation(Operation::SetGet, _));
-        let mut missing = self.row.pipeline * (1 + usize::from(is_pair));
+        let mut missing = self.row.pipeline * (1 + usize::from(is_pair)) + usize::from(self.row.waits);
         while missing > 0 {
             let read = self.stream.read(&mut self.buffer).await.map_err(|error| error.to_string())?;
             missing -= self.replies.feed(&self.buffer[..read])?;

@@ -35,6 +35,8 @@ enum Value {
 enum Action {
     Write,
     Copy,
+    /// Removes this percentage of a sorted set.
+    Trim(u64),
 }
 
 pub(super) fn measure(plan: &Plan, table: &mut Table) {
@@ -49,6 +51,8 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
         (format!("COPY of a string of {megabytes} MB"), Action::Copy, Value::String),
         (format!("COPY of a hash of {count} fields"), Action::Copy, HASH),
         (format!("COPY of a sorted set of {count} members"), Action::Copy, SORTED_SET),
+        (format!("ZREMRANGEBYSCORE of 99% of {count} members"), Action::Trim(99), SORTED_SET),
+        (format!("ZREMRANGEBYSCORE of half of {count} members"), Action::Trim(50), SORTED_SET),
     ];
     let columns = ["its duration, s", "its reply", "failed SETs", "longest wait, s"];
     table.start("Stalls: an unrelated SET during a large command, three nodes", &columns);
@@ -77,12 +81,16 @@ fn prepare(port: u16, action: Action, value: Value, megabytes: usize, count: u64
             template::encode(&text, &mut request);
             return Ok(request);
         }
-        (Action::Copy, Value::String) => {
+        (_, Value::String) => {
             for _ in 0..megabytes {
                 connection.exchange(&raw::encode(&[b"APPEND", b"large", source.value()]), 1)?;
             }
         }
-        (Action::Copy, Value::Collection { add, .. }) => connection.fill(add, FIRST..FIRST + count)?,
+        (_, Value::Collection { add, .. }) => connection.fill(add, FIRST..FIRST + count)?,
+    }
+    if let Action::Trim(percent) = action {
+        let end = format!("({}", FIRST + count * percent / 100);
+        return Ok(raw::encode(&[b"ZREMRANGEBYSCORE", b"large", b"0", end.as_bytes()]));
     }
     Ok(raw::encode(&[b"COPY", b"large", b"copy"]))
 }

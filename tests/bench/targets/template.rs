@@ -1,6 +1,6 @@
 //! Commands written as text.
 //!
-//! Semicolons separate commands and spaces separate arguments. `{name}` is a variable. The text between `<<` and `>>`
+//! Semicolons separate commands and spaces separate arguments. `{name}` is a variable, unlike `{}`. The text between `<<` and `>>`
 //! is repeated for each element of a range, with the element in `{e}`.
 
 use std::fmt::Write;
@@ -14,7 +14,8 @@ pub(super) fn substitute(template: &str, out: &mut String, mut value_of: impl Fn
     let mut rest = template;
     while let Some((text, tail)) = rest.split_once('{') {
         let (name, tail) = tail.split_once('}').expect("a variable ends with a brace");
-        write!(out, "{text}{}", value_of(name)).unwrap();
+        if name.is_empty() { write!(out, "{text}{{}}") } else { write!(out, "{text}{}", value_of(name)) }
+            .unwrap();
         rest = tail;
     }
     out.push_str(rest);
