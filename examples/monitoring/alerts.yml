@@ -95,7 +95,7 @@ groups:
           summary: "The Kiwi of {{ $labels.instance }} is not keeping up; writes wait at the limit."
 
       - alert: KiwiRaftDataNearLimit
-        expr: raft_proxy_data_bytes / (raft_proxy_data_limit_bytes > 0) > 0.9 unless raft_proxy_eviction_enabled == 1
+        expr: (raft_proxy_data_bytes / (raft_proxy_data_limit_bytes > 0) unless raft_proxy_eviction_enabled == 1) > 0.9
         for: 5m
         labels:
           severity: warning

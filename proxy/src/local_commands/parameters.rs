@@ -70,7 +70,7 @@ const ALIASES: &[Alias] = &[
         get: |c| {
             c.extensions().unix_socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
         },
-        read: any_text,
+        read: |_| Err(IMMUTABLE.into()),
     },
     Alias {
         name: "unixsocketperm",
@@ -81,7 +81,7 @@ const ALIASES: &[Alias] = &[
                 c.extensions().unix_socket.as_ref().map_or(0, |_| c.extensions().unix_socket_mode)
             )
         },
-        read: any_text,
+        read: |_| Err(IMMUTABLE.into()),
     },
     Alias {
         name: "logfile",

@@ -418,7 +418,8 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
         };
         let evals = ["EVAL", "EVAL_RO"];
         let empty_loop = evals.map(|eval| cost(eval, "while true do end"));
-        for script in RUNAWAYS {
+        // A script that calls no command does the same on every storage.
+        for script in RUNAWAYS.iter().filter(|script| !engine.is_kiwi() || script.contains("redis.")) {
             for (eval, unit) in evals.into_iter().zip(empty_loop) {
                 let ratio = cost(eval, script) / unit;
                 assert!(ratio < 15.0, "{eval} {script}: {ratio:.1} times an empty loop");

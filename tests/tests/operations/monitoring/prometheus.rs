@@ -116,7 +116,7 @@ fn a_scrape_passes_promtools_checks() {
 #[ignore = "make test-all: needs Prometheus"]
 fn every_query_finds_data_in_a_real_cluster_and_alerts_follow_its_failures() {
     let certificates = Certificates::new();
-    let settings = [("raft.health_interval", "200ms")];
+    let settings = [("raft.health_interval", "200ms"), ("limits.max_data_bytes", "1GiB")];
     let mut cluster = Cluster::prepare(&[StandIn, Embedded, Embedded], &settings).with_http();
     certificates.give(&mut cluster, &[("tls.mode", "allow")]);
     cluster.launch_each();
