@@ -72,7 +72,8 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_values_t = Operation::NAMES.map(|(name, _)| name.to_owned()))]
     ops: Vec<String>,
     /// Systems: leader, follower, alone (a cluster of one node), tls (at the leader, everything encrypted), redis,
-    /// valkey, etcd; kiwi (alone), on-kiwi (three sidecars, at the leader), on-kiwi-uncached
+    /// redis-replicated (with two replicas), valkey, etcd; kiwi (alone), on-kiwi (three sidecars, at the leader),
+    /// on-kiwi-uncached
     #[arg(long, value_delimiter = ',', default_values_t = systems::NAMES.map(str::to_owned))]
     systems: Vec<String>,
     /// Print instead how often threads are woken, how many system calls are made (this needs strace) and how much CPU
