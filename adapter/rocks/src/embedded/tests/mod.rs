@@ -19,6 +19,9 @@ mod stalls;
 mod streams;
 mod throughput;
 
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::ops::{Add, Sub};
 use std::path::Path;
 
@@ -103,8 +106,7 @@ fn position(index: u64) -> Position {
     Position { index, mark: format!("mark {index}").into() }
 }
 
-/// Simulates a crash by copying a store's files. The manifest is copied first, so every file that it lists already
-/// exists.
+/// Simulates a crash by copying a store's files.
 fn copy_of(dir: &Path) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     copy_into(dir, copy.path());
@@ -112,22 +114,38 @@ fn copy_of(dir: &Path) -> TempDir {
 }
 
 fn copy_into(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    let list = |manifests: bool| {
-        let entries = std::fs::read_dir(from).unwrap().map(Result::unwrap);
-        entries.filter(move |entry| entry.file_name().to_string_lossy().starts_with("MANIFEST") == manifests)
-    };
-    // The other files are listed after the manifest is copied, because a compaction may add one meanwhile.
-    for entry in [true, false].into_iter().flat_map(list) {
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_into(&entry.path(), &target);
+    fs::create_dir_all(to).unwrap();
+    for (name, file, len) in open_all(from) {
+        if file.metadata().unwrap().is_dir() {
+            copy_into(&from.join(&name), &to.join(&name));
         } else {
-            match std::fs::copy(entry.path(), target) {
-                // RocksDB deleted the file as obsolete. If the copy does need it, opening the copy fails.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                copied => assert!(copied.is_ok(), "{copied:?}"),
+            io::copy(&mut file.take(len), &mut File::create(to.join(name)).unwrap()).unwrap();
+        }
+    }
+}
+
+/// Opens a directory's entries between two changes of its manifest, and notes their lengths. A compaction can then
+/// neither add nor delete a file that the manifest lists.
+fn open_all(dir: &Path) -> Vec<(String, File, u64)> {
+    let open = || {
+        let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        Vec::from_iter(names.filter_map(|name| match File::open(dir.join(&name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            opened => {
+                let file = opened.unwrap();
+                let len = file.metadata().unwrap().len();
+                Some((name, file, len))
             }
+        }))
+    };
+    let manifests = |files: &[(String, File, u64)]| {
+        let manifests = files.iter().filter(|(name, ..)| name.starts_with("MANIFEST"));
+        BTreeSet::from_iter(manifests.map(|(name, _, len)| (name.clone(), *len)))
+    };
+    loop {
+        let (before, files, after) = (open(), open(), open());
+        if manifests(&before) == manifests(&after) {
+            return files;
         }
     }
 }
