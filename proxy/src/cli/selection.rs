@@ -20,7 +20,7 @@ pub(super) fn args() -> [Arg; 4] {
         Arg::new("skip-unsupported")
             .long("skip-unsupported")
             .action(ArgAction::SetTrue)
-            .help("Leave out keys of unsupported types, and list them"),
+            .help("Leave out keys of unsupported types and unknown commands of an AOF, and list them"),
     ]
 }
 
