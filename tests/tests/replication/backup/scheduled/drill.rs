@@ -59,7 +59,11 @@ pub(super) fn undo_flushall(archive: &Archive, engine: Engine) {
     let own = info(&mut connection, "timeline");
     assert_ne!(own, timeline);
     assert!(archive.list().contains(&listed[0]));
-    assert!(archive.refusal("").contains("give --timeline"));
+    let (offer, began) = (archive.refusal(""), listed[0]["restorable"][0]["from_time"].as_str().unwrap());
+    assert!(
+        offer.contains("give --timeline") && offer.contains(&format!("{timeline}  {began} to ")),
+        "{offer}"
+    );
     assert_restores(archive, &format!("--timeline {own}"), &now);
 }
 
