@@ -10,11 +10,14 @@ use tests::engine::{self, Engine};
 use tests::raw::Client;
 
 use super::fill;
+use crate::partial_faults::{wait_for_alarm, wait_for_no_alarm};
 
 const KEYS: usize = 12_000;
 const VALUE_BYTES: usize = 1000;
 /// Long enough for the reads to overlap on a busy machine.
 const LATENCY: Duration = Duration::from_millis(20);
+/// The keys are not declared, so a follower reads them one by one.
+const APPEND_TO_TEN: &str = "for key = ARGV[1], ARGV[1] + 9 do redis.call('APPEND', key, 'x') end";
 
 /// Nodes that have just restarted, with nothing in their caches.
 fn start(engines: &[Engine]) -> (Cluster, Vec<Disk>) {
@@ -94,10 +97,9 @@ fn a_leader_slows_down_only_while_all_followers_wait_for_their_disks() {
     let (cluster, disks) = start(&[Engine::Embedded; 3]);
     let leader = cluster.leader();
     let (mut connection, mut keys) = (cluster.connect(leader), (0..KEYS).step_by(10).cycle());
-    // The keys are not declared, so a follower reads them one by one.
-    let script = "for key = ARGV[1], ARGV[1] + 9 do redis.call('APPEND', key, 'x') end";
     let mut delay_after_write = || {
-        let () = redis::cmd("EVAL").arg(script).arg(0).arg(keys.next()).query(&mut connection).unwrap();
+        let () =
+            redis::cmd("EVAL").arg(APPEND_TO_TEN).arg(0).arg(keys.next()).query(&mut connection).unwrap();
         cluster.metric(leader, "proposal_delay_seconds")
     };
     let followers = [1, 2].map(|step| (leader + step) % 3);
@@ -111,4 +113,34 @@ fn a_leader_slows_down_only_while_all_followers_wait_for_their_disks() {
     disks.iter().for_each(|disk| disk.set_read_latency(Duration::ZERO));
     wait_for("no delay", || delay_after_write() == 0.0);
     cluster.assert_equal_digests();
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_follower_that_lags_on_its_disk_raises_an_alarm() {
+    let (cluster, disks) = start(&[Engine::Embedded; 3]);
+    let leader = cluster.leader();
+    let (mut connection, follower) = (cluster.connect(leader), (leader + 1) % 3);
+    disks[follower].set_read_latency(LATENCY);
+    for key in (0..KEYS).step_by(10) {
+        redis::cmd("EVAL").arg(APPEND_TO_TEN).arg(0).arg(key).exec(&mut connection).unwrap();
+    }
+    wait_for_alarm(&cluster, leader, follower, "apply-lag");
+    disks[follower].set_read_latency(Duration::ZERO);
+    wait_for_no_alarm(&cluster, follower);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn an_engine_that_stops_writes_raises_an_alarm() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[("node.cache_memory", "32MiB")]).with_http();
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let mut writer = Client::connect(cluster.nodes[0].port);
+    disks[0].inject(DiskFault::Stalled, "/data/data/");
+    (0..64).for_each(|key| writer.say(&format!("EVAL redis.call('SET',{key},string.rep('x',1e6)) 0")));
+    wait_for_alarm(&cluster, 0, 0, "compaction-stall");
+    disks[0].heal();
+    wait_for_no_alarm(&cluster, 0);
 }

@@ -22,7 +22,7 @@ fn health(cluster: &Cluster, index: usize) -> HealthView {
 }
 
 /// Waits until the node `asked` shows an alarm of the node `of`, and returns its detail.
-fn wait_for_alarm(cluster: &Cluster, asked: usize, of: usize, name: &str) -> String {
+pub(crate) fn wait_for_alarm(cluster: &Cluster, asked: usize, of: usize, name: &str) -> String {
     let mut detail = None;
     wait_for(name, || {
         let view = health(cluster, asked);
@@ -34,7 +34,7 @@ fn wait_for_alarm(cluster: &Cluster, asked: usize, of: usize, name: &str) -> Str
     detail.unwrap()
 }
 
-fn wait_for_no_alarm(cluster: &Cluster, index: usize) {
+pub(crate) fn wait_for_no_alarm(cluster: &Cluster, index: usize) {
     wait_for("the alarms to clear", || cluster.status(index).is_some_and(|status| status.alarms.is_empty()));
 }
 

@@ -12,6 +12,7 @@
 //! | [`locks`] | waiting for a lock without holding up the runtime |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
 //! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the machine |
+//! | [`info_log`] | RocksDB's messages |
 //! | [`disk`] | whether reads of files wait for the disk |
 //! | [`record_cache`] | the write buffer and cache for records |
 //! | [`records`] | record look-ups through the cache and RocksDB |
@@ -36,6 +37,7 @@ pub(crate) mod effects;
 pub(crate) mod entries;
 mod faults;
 mod geometry;
+mod info_log;
 pub(crate) mod key_range;
 pub(crate) mod locks;
 pub(crate) mod multi_get;

@@ -4,9 +4,10 @@ use std::num::NonZero;
 use std::thread::available_parallelism;
 
 use conf::config::Storage;
-use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Error, LogLevel, Options};
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Error, Options};
 
 use crate::embedded::db::geometry::Geometry;
+use crate::embedded::db::info_log;
 use crate::embedded::db::schema::Family;
 
 /// Bloom filter bits per key: a false positive rate of about 1 %.
@@ -23,8 +24,6 @@ const ARENA_BLOCKS: usize = 512;
 /// starts its search at the previous insert position. RocksDB keeps one hint per prefix, and the empty prefix covers
 /// all keys. The C API has no setter for this option.
 const INSERT_HINT_OPTION: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
-/// The size of RocksDB's info log, bytes; two files are kept.
-const INFO_LOG: usize = 4 * 1024 * 1024;
 
 /// The options of the whole database.
 pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
@@ -40,9 +39,7 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     options.set_allow_concurrent_memtable_write(false);
     options.set_enable_pipelined_write(false);
     options.set_bytes_per_sync(1024 * 1024);
-    options.set_log_level(LogLevel::Warn);
-    options.set_max_log_file_size(INFO_LOG);
-    options.set_keep_log_file_num(2);
+    options.set_info_logger(info_log::logger());
     // Every checkpoint copies the manifest.
     options.set_max_manifest_file_size(4 * 1024 * 1024);
     options.set_stats_dump_period_sec(0);
