@@ -3,11 +3,12 @@
 //! A storage fails if it cannot open a file, so files and peers are budgeted first, and clients get the rest.
 
 use adapter::Location;
+use adapter::embedded::checkpoint_files;
 use conf::ClusterConfig;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Standard streams, listeners, the log, epoll, the files of a snapshot, and connections that are about to be closed.
-const OTHERS: u64 = 96;
+/// Standard streams, listeners, the log, epoll, and connections that are about to be closed.
+const OTHERS: u64 = 64;
 /// What a database opens beyond `max_open_files`: its logs, manifest, compaction output and directories.
 const DATABASE_EXTRA_FILES: u64 = 32;
 /// Files of the Raft log; see `raft::log_store`.
@@ -75,7 +76,8 @@ impl Descriptors {
         let http = if config.listen.http.is_some() { HTTP.min(limit / 16) } else { 0 };
         let is_external = adapter::location(config) == Location::External;
         let storage = if is_external { config.storage.connections as u64 } else { 0 };
-        let reserved = OTHERS + files + DATABASE_EXTRA_FILES + peers + log + http + storage;
+        let reserved =
+            OTHERS + checkpoint_files(limit) + files + DATABASE_EXTRA_FILES + peers + log + http + storage;
         let clients = limit.saturating_sub(reserved);
         if clients < MIN_CLIENTS {
             return Err(TooFew { limit });
@@ -143,7 +145,10 @@ mod tests {
             for kind in [StorageKind::Embedded, StorageKind::Kiwi] {
                 let Ok(given) = divide(limit, kind) else { continue };
                 assert!(
-                    (given.clients + given.files + given.http + given.peers) as u64 + OTHERS <= limit,
+                    (given.clients + given.files + given.http + given.peers) as u64
+                        + OTHERS
+                        + checkpoint_files(limit)
+                        <= limit,
                     "{limit}"
                 );
             }
@@ -157,8 +162,11 @@ mod tests {
         (config.cluster.enabled, config.listen.http, config.storage.kind) =
             (false, None, StorageKind::Embedded);
         for n in MIN_CLIENTS - 1..=MIN_CLIENTS + 1 {
-            let clients = Descriptors::divide(OTHERS + MIN_FILES + DATABASE_EXTRA_FILES + n, &config)
-                .map(|budget| budget.clients as u64);
+            let clients = Descriptors::divide(
+                OTHERS + checkpoint_files(0) + MIN_FILES + DATABASE_EXTRA_FILES + n,
+                &config,
+            )
+            .map(|budget| budget.clients as u64);
             assert_eq!(clients.ok(), (n >= MIN_CLIENTS).then_some(n));
         }
     }

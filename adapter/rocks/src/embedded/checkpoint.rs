@@ -13,6 +13,7 @@ use adapter_api::error::StorageError;
 use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
 use adapter_api::{Applied, Snapshot, durable_file};
 use conf::Storage;
+use nix::sys::resource::{Resource, getrlimit};
 use rocksdb::checkpoint::Checkpoint;
 
 use crate::embedded::db::store::{Access, Log, Setup, Store};
@@ -24,8 +25,6 @@ use crate::embedded::snapshot::scan_content;
 pub(super) const FORMAT: &str = "embedded-4";
 /// The size of each cache of an open checkpoint. It is read once, mostly in order.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// The files that an open checkpoint keeps open.
-const OPEN_FILES: usize = 32;
 /// Tells RocksDB to link the files as they are, without a flush.
 const NEVER_FLUSH: u64 = u64::MAX;
 /// The checkpoint of a running scrub, beside the generations.
@@ -91,12 +90,22 @@ pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
     Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
 }
 
+/// The files that an open checkpoint may keep open, given the process's limit. A walk looks up rows and archived values
+/// in many files, and opening one again reads its whole index.
+pub fn checkpoint_files(limit: u64) -> u64 {
+    (limit / 32).clamp(32, 1024)
+}
+
 fn open(path: &Path) -> Result<Store, StorageError> {
+    open_within(path, getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(soft, _)| soft))
+}
+
+fn open_within(path: &Path, limit: u64) -> Result<Store, StorageError> {
     let storage = Storage {
         block_cache_bytes: CACHE_BYTES,
         record_cache_bytes: CACHE_BYTES,
         write_buffer_bytes: CACHE_BYTES,
-        max_open_files: OPEN_FILES,
+        max_open_files: checkpoint_files(limit) as usize,
         ..Storage::default()
     };
     let setup = Setup { storage, log: Log::Off, dirty_log: false };
@@ -126,5 +135,47 @@ impl Snapshot for OpenCheckpoint {
         let (out, digest) = writer.finish()?;
         out.flush().map_err(StorageError::engine("write a snapshot"))?;
         Ok(digest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::db::schema::Family;
+    use crate::embedded::tests::new_store;
+
+    /// The bytes that this thread has read from files.
+    fn read_bytes() -> u64 {
+        let counts = fs::read_to_string("/proc/thread-self/io").unwrap();
+        counts.split_whitespace().nth(1).unwrap().parse().unwrap()
+    }
+
+    #[test]
+    fn files_within_the_limit_are_opened_once() {
+        for limit in [1024, 2048] {
+            // RocksDB keeps ten descriptors for other files.
+            let (keys, (dir, store)) = (0..checkpoint_files(limit) as u8 - 10, new_store());
+            store.db().set_options(&[("disable_auto_compactions", "true")]).unwrap();
+            for key in keys.clone() {
+                store.db().put([key], [key; 1000]).unwrap();
+                store.db().flush().unwrap();
+            }
+            let path = dir.path().join("checkpoint");
+            link(&store, &path).unwrap();
+            let copy = open_within(&path, limit).unwrap();
+            let [first, second] = [(); 2].map(|()| {
+                let before = read_bytes();
+                for key in keys.clone() {
+                    assert_eq!(copy.get(None, Family::State, &[key], <[u8]>::len).unwrap(), Some(1000));
+                }
+                read_bytes() - before
+            });
+            assert!(first > 1000 && second < 1000, "{first} and {second} bytes");
+        }
+    }
+
+    #[test]
+    fn open_files_follow_the_limit_between_their_bounds() {
+        assert_eq!([1055, 1056, 32_767, 32_768, u64::MAX].map(checkpoint_files), [32, 33, 1023, 1024, 1024]);
     }
 }

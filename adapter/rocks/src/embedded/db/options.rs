@@ -24,6 +24,10 @@ const ARENA_BLOCKS: usize = 512;
 /// starts its search at the previous insert position. RocksDB keeps one hint per prefix, and the empty prefix covers
 /// all keys. The C API has no setter for this option.
 const INSERT_HINT_OPTION: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
+/// The fewest open files in a shard of the table cache. A file whose shard is full is opened again for each read.
+const FILES_PER_SHARD: usize = 64;
+/// RocksDB's default, for any number of files.
+const MAX_SHARD_BITS: u32 = 6;
 
 /// The options of the whole database.
 pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
@@ -35,6 +39,7 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     options.set_max_background_jobs(i32::from(threads + (threads / 3).max(1)));
     options.set_max_subcompactions(threads.into());
     options.set_max_open_files(i32::try_from(config.max_open_files).unwrap_or(i32::MAX));
+    options.set_table_cache_num_shard_bits(table_cache_shard_bits(config.max_open_files));
     // There is a single writer, so concurrent memtable inserts would only add overhead.
     options.set_allow_concurrent_memtable_write(false);
     options.set_enable_pipelined_write(false);
@@ -45,6 +50,10 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options
+}
+
+fn table_cache_shard_bits(open_files: usize) -> i32 {
+    (open_files / FILES_PER_SHARD).max(1).ilog2().min(MAX_SHARD_BITS) as i32
 }
 
 /// The options of one column family; all share one block cache.
@@ -95,4 +104,14 @@ fn compression() -> [DBCompressionType; 7] {
     levels[0] = DBCompressionType::None;
     levels[1] = DBCompressionType::None;
     levels
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_cache_is_split_only_into_large_shards() {
+        assert_eq!([32, 127, 128, 1024, 4095, 4096, 8192].map(table_cache_shard_bits), [0, 0, 1, 4, 5, 6, 6]);
+    }
 }
