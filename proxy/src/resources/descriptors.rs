@@ -3,7 +3,7 @@
 //! A storage fails if it cannot open a file, so files and peers are budgeted first, and clients get the rest.
 
 use adapter::Location;
-use adapter::embedded::checkpoint_files;
+use adapter::disk::checkpoint_files;
 use conf::ClusterConfig;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 

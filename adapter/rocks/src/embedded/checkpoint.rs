@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use adapter_api::disk::checkpoint_files;
 use adapter_api::error::StorageError;
 use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
 use adapter_api::{Applied, Snapshot, durable_file};
@@ -90,12 +91,6 @@ pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
     Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
 }
 
-/// The files that an open checkpoint may keep open, given the process's limit. A walk looks up rows and archived values
-/// in many files, and opening one again reads its whole index.
-pub fn checkpoint_files(limit: u64) -> u64 {
-    (limit / 32).clamp(32, 1024)
-}
-
 fn open(path: &Path) -> Result<Store, StorageError> {
     open_within(path, getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(soft, _)| soft))
 }
@@ -172,10 +167,5 @@ mod tests {
             });
             assert!(first > 1000 && second < 1000, "{first} and {second} bytes");
         }
-    }
-
-    #[test]
-    fn open_files_follow_the_limit_between_their_bounds() {
-        assert_eq!([1055, 1056, 32_767, 32_768, u64::MAX].map(checkpoint_files), [32, 33, 1023, 1024, 1024]);
     }
 }

@@ -51,6 +51,6 @@ mod writer;
 pub(crate) mod tests;
 
 pub use adapter::{EmbeddedAdapter, blocking};
-pub use checkpoint::{checkpoint_files, open_checkpoint};
+pub use checkpoint::open_checkpoint;
 pub use error::OpenError;
 pub(crate) use error::storage_error;
