@@ -12,6 +12,8 @@ const MIB: u64 = 1 << 20;
 /// The input of a compaction on a large disk.
 const MAX_COMPACTION: u64 = 1600 * MIB;
 const MAX_COMPACTION_THREADS: u8 = 8;
+/// RocksDB compacts level 0 at this many files. Each time it rewrites the base level, which should be no larger.
+const LEVEL_0_FILES: u64 = 4;
 
 /// Sizes in bytes. On a large disk, they follow the configured write buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +38,12 @@ impl Geometry {
 
     fn for_disk(total: u64, config: &Storage) -> Self {
         let part = |parts: u64, max: u64| (total / parts).max(MIB).min(max);
-        let file = (config.write_buffer_bytes as u64).clamp(64 * MIB, 256 * MIB);
+        let buffer = config.write_buffer_bytes as u64;
         Self {
-            write_buffer: part(32, config.write_buffer_bytes as u64) as usize,
-            file: part(256, file),
-            base_level: part(32, 4 * file),
+            write_buffer: part(32, buffer) as usize,
+            // Smaller files would not fit in `storage.max_open_files`.
+            file: part(256, buffer.clamp(64 * MIB, 256 * MIB)),
+            base_level: part(32, LEVEL_0_FILES * buffer.clamp(MIB, 256 * MIB)),
             compaction: part(16, MAX_COMPACTION),
         }
     }
@@ -57,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_follow_the_write_buffer_and_threads_the_cores() {
+    fn files_and_levels_follow_the_write_buffer_and_threads_the_cores() {
         let geometry = |total: u64, buffer: usize| {
             Geometry::for_disk(
                 total * MIB,
@@ -65,6 +68,10 @@ mod tests {
             )
         };
         assert_eq!([63, 65, 256, 257].map(|buffer| geometry(1 << 20, buffer).file / MIB), [64, 65, 256, 256]);
+        assert_eq!(
+            [0, 1, 2, 256, 257].map(|buffer| geometry(1 << 20, buffer).base_level / MIB),
+            [4, 4, 8, 1024, 1024]
+        );
         assert_eq!(
             [1, 3, 4, 16, 18].map(|cores| geometry(25_600, 64).compaction_threads(cores)),
             [1, 1, 2, 8, 8]
