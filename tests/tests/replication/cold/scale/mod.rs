@@ -126,11 +126,16 @@ fn measure_snapshot(cluster: &Cluster, keys: u64) {
         });
         file_bytes(pid)
     };
+    // An automatic snapshot would leave nothing for the measured one.
+    let limit: Vec<String> = ask(&mut connection, "CONFIG GET raft.snapshot_log_bytes").unwrap();
+    ask::<()>(&mut connection, "CONFIG SET raft.snapshot_log_bytes 1024GiB").unwrap();
     (0..3).for_each(|node| ask(&mut cluster.connect(node), "SAVE").unwrap());
+    let newest = || cluster.status(leader).unwrap().snapshot;
     let start = quiet_bytes();
+    let first = newest();
     workload::create(&mut connection, (0..keys).step_by(99));
     settle(cluster);
-    let (before, began) = (quiet_bytes(), Instant::now());
+    let (before, skipped, began) = (quiet_bytes(), newest() != first, Instant::now());
     ask::<()>(&mut connection, "SAVE").unwrap();
     let (after, took) = (file_bytes(pid), began.elapsed());
     let percent = |from: [u64; 2], to: [u64; 2]| {
@@ -141,6 +146,9 @@ fn measure_snapshot(cluster: &Cluster, keys: u64) {
         percent(before, after),
         percent(start, quiet_bytes()),
     );
+    assert!(!skipped && newest() > first, "the measured snapshot is the first one after the changes");
+    assert!(percent(before, after).iter().sum::<f64>() < 5.0);
+    ask::<()>(&mut connection, &format!("CONFIG SET raft.snapshot_log_bytes {}", limit[1])).unwrap();
 }
 
 fn kill_leader(cluster: &mut Cluster) {
