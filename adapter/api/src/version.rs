@@ -142,3 +142,5 @@ pub const WITH_SIZED_TRIMMING: u16 = 7;
 pub const WITH_CLUSTERED_POPS: u16 = 7;
 /// `RAFT.FOLLOW REPLACE`.
 pub const WITH_KEY_REPLACEMENT: u16 = 7;
+/// The embedded engine may store a list in several spans of positions.
+pub const WITH_SPLICED_LISTS: u16 = 7;

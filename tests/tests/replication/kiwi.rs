@@ -7,6 +7,7 @@ mod costs;
 mod detach;
 mod drill;
 mod flushall;
+mod lists;
 mod repair;
 mod replies;
 mod safety;

@@ -614,7 +614,7 @@ pub trait KeyspaceMut: Keyspace {
     fn list_pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>>;
     /// Replaces the element at an index that exists.
     fn list_set(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()>;
-    /// Inserts an element before the index (at most the length). Costs the distance to the nearer end.
+    /// Inserts an element before the index (at most the length). Costs at most the distance to the nearer end.
     fn list_insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()>;
     /// Removes the elements at the given indices, ascending and distinct.
     fn list_remove(&mut self, key: &[u8], indices: &[u64]) -> Outcome<()>;

@@ -44,7 +44,7 @@ pub(crate) mod snapshot;
 mod speculation;
 pub(crate) mod staging;
 mod sweep;
-mod upkeep;
+pub(crate) mod upkeep;
 mod writer;
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
-use adapter_api::error::StorageError;
+use adapter_api::error::{Outcome, StorageError};
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
@@ -21,7 +21,7 @@ use crate::embedded::reclaim::Reclaimer;
 /// Members that are converted at once, while runs wait.
 const SLICE: usize = 1024;
 /// The pause between two slices.
-const PAUSE: Duration = Duration::from_millis(1);
+pub(crate) const CHORE_PAUSE: Duration = Duration::from_millis(1);
 
 /// The interval in which a burst of deletes must have stopped.
 const QUIET: Duration = Duration::from_millis(50);
@@ -66,7 +66,7 @@ impl Upkeep {
                     next_look = ended + QUIET.max(throttle.pause_after(began, ended));
                 }
                 if do_one(&host) {
-                    thread::sleep(PAUSE);
+                    thread::sleep(CHORE_PAUSE);
                 } else if host.store().chores().has_burst() {
                     thread::park_timeout(QUIET);
                 } else {
@@ -152,11 +152,19 @@ fn compact(store: &Store, family: Family, range: &KeyRange) {
 /// Converts a collection, or a slice of a sorted set. Returns whether more is left. The caller must hold the writer
 /// lock.
 pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Result<bool, StorageError> {
+    commit_chore(store, |txn| txn.convert(name, members))
+}
+
+/// Commits a change of layout at the current position. The caller must hold the writer lock.
+pub(crate) fn commit_chore<T>(
+    store: &Store,
+    work: impl FnOnce(&mut Txn<'_>) -> Outcome<T>,
+) -> Result<T, StorageError> {
     let mut txn = Txn::begin(store, None);
-    let has_more = storage(txn.convert(name, members))?;
+    let result = storage(work(&mut txn))?;
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
-    Ok(has_more)
+    Ok(result)
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! record   := flags u8 | [deadline u64] | [revision u64] | (short string | plain | extended)
-//! plain    := version u64 | length u64 | [head u64] | [timed u64 * 3]
+//! plain    := version u64 | length u64 | [head u64] | [timed u64 * 3 | spliced u8]
 //! extended := kind and order u8 | version varint | length varint | bytes varint | [head u64] | [ranked varint]
-//!             | [timed u64 * 3] | [packed body]
+//!             | [timed u64 * 3] | [packed body | spliced u8]
 //! ```
 //! The low three bits of the flags are the kind, or 7 for an extended record. Only stores in
 //! [`FORMAT_EXTENDED`](super::state::FORMAT_EXTENDED) have these; a collection's record is extended by its next write.
@@ -39,6 +39,8 @@ pub(crate) struct Record {
     /// For a list, the position of the first element. For a stream, [`MIDDLE`] plus a change counter. For a sorted set,
     /// the next page id of its tree.
     pub(crate) head: u64,
+    /// Whether a list has several [spans](crate::embedded::keyspace::spans).
+    pub(crate) is_spliced: bool,
     /// The deadlines of a hash's fields.
     pub(crate) timed: TimedFields,
     /// Whether the fields below are stored.
@@ -72,6 +74,8 @@ const INLINE_FLAG: u8 = 1 << 4;
 const REMOTE_FLAG: u8 = 1 << 5;
 const REVISION_FLAG: u8 = 1 << 6;
 const TIMED_FLAG: u8 = 1 << 7;
+/// Ends the record of a spliced list. Earlier releases refuse this byte, but would ignore a flag.
+const SPLICED: u8 = 1;
 
 impl Record {
     /// An empty collection, or a long string, whose content is stored under a version.
@@ -92,6 +96,7 @@ impl Record {
             len: 0,
             version: None,
             head: MIDDLE,
+            is_spliced: false,
             timed: TimedFields { count: 0, first: 0, last: 0 },
             is_extended: false,
             is_packed: false,
@@ -158,6 +163,7 @@ impl Record {
         match self.kind {
             _ if self.is_packed => &[],
             Kind::String => &[Family::Chunks],
+            Kind::List if self.is_spliced => &[Family::Elements, Family::Chunks],
             Kind::List
             | Kind::Stream
             | Kind::Json
@@ -247,6 +253,9 @@ impl Record {
             let TimedFields { count, first, last } = self.timed;
             [count, first, last].iter().for_each(|number| out.extend_from_slice(&number.to_be_bytes()));
         }
+        if self.is_spliced {
+            out.push(SPLICED);
+        }
     }
 
     /// Decodes a record; the rest is the value of a short string or the body of a packed collection.
@@ -287,7 +296,8 @@ impl Record {
         if record.is_packed {
             return Some((record, Value::Inline(rest)));
         }
-        rest.is_empty().then_some((record, NO_VALUE))
+        record.is_spliced = record.kind == Kind::List && rest == [SPLICED];
+        (rest.is_empty() || record.is_spliced).then_some((record, NO_VALUE))
     }
 
     fn decode_extended(rest: &mut &[u8]) -> Option<Self> {

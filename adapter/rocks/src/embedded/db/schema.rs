@@ -6,6 +6,7 @@
 //! | meta | point, [name](super::names) | the [`Record`], followed by the [`Value`] of a short string or the body of a packed collection |
 //! | chunks | version, number | the [`Value`] of a chunk of a long string; if shorter than [`CHUNK`], the rest is zeros |
 //! | chunks | version, page id | a page of a sorted set's [tree](crate::embedded::keyspace::tree) |
+//! | chunks | version, 0 | the [spans](crate::embedded::keyspace::spans) of a spliced list |
 //! | fields | version, point, field | the [`Value`], with the field's deadline if it has one |
 //! | members | version, point, member | nothing (set); the score (sorted set) |
 //! | scores | version, score in order-preserving form, member | nothing; only for members that are not in the tree yet |
@@ -23,6 +24,8 @@
 //!
 //! [`Value`]: crate::embedded::offload::value_ref::Value
 //! [`ValuePointer`]: crate::embedded::offload::value_ref::ValuePointer
+
+use std::ops::Range;
 
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::Point;
@@ -177,6 +180,16 @@ pub(crate) fn split_member_key(key: &[u8]) -> Outcome<(Point, &[u8])> {
 /// The key of a chunk of a long string, or of a list element.
 pub(crate) fn place_key(version: u64, place: u64) -> KeyBuf {
     join(&[&version.to_be_bytes(), &place.to_be_bytes()])
+}
+
+/// The keys of a range of chunks or list elements.
+pub(crate) fn place_range(version: u64, places: &Range<u64>) -> KeyRange {
+    KeyRange::new(place_key(version, places.start), place_key(version, places.end))
+}
+
+/// The key of the spans of a spliced list.
+pub(crate) fn spans_key(version: u64) -> KeyBuf {
+    place_key(version, 0)
 }
 
 /// The key of a record of a stream, or of a [`score_entry`].

@@ -1,19 +1,43 @@
-//! Writing lists: elements at consecutive positions, so that both ends and every index are a single look-up.
+//! Writing lists. Elements lie in [spans](super::spans) of consecutive positions, so that both ends and every index are a
+//! single look-up.
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, End, Flow, Kind};
+use adapter_api::version::WITH_SPLICED_LISTS;
 use bytes::Bytes;
 
-use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Family, Record, place_key, split_place_key};
+use crate::embedded::db::schema::{Family, Record, meta_key, place_key, place_range, spans_key};
+use crate::embedded::error::damaged;
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::spans::{Move, Spans, len};
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::remote::Part;
 use crate::embedded::offload::value_ref::NO_VALUE;
 
-/// Elements held in memory while elements are shifted.
-const WINDOW: u64 = 512;
+/// An edit shifts up to this many elements rather than splice the list.
+pub(crate) const MAX_SHIFT: u64 = 256;
+/// The most spans that an edit leaves. Their row is then short enough for the row cache.
+pub(crate) const MAX_SPANS: usize = 128;
+/// A command is charged for a shift, so it may not move many bytes of other elements instead.
+pub(crate) const MAX_JOINED_BYTES: u64 = 16 << 20;
+/// The limits of one step of [`Txn::straighten`].
+pub(crate) const STEP_ELEMENTS: u64 = 1024;
+const STEP_BYTES: u64 = 1 << 20;
+
+/// A list before a change.
+struct List<'k> {
+    key: &'k [u8],
+    record: Record,
+    version: u64,
+    spans: Spans,
+}
 
 impl Txn<'_> {
+    fn open_list<'k>(&mut self, key: &'k [u8]) -> Outcome<Option<List<'k>>> {
+        let Some((record, version)) = self.existing(key)? else { return Ok(None) };
+        Ok(Some(List { key, record, version, spans: Spans::read(&self.source, &record, version)? }))
+    }
+
     pub(crate) fn push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         let (old, record) = self.collection(key, Kind::List)?;
         let Some(version) = record.version else { return Ok(()) };
@@ -23,7 +47,7 @@ impl Txn<'_> {
                 new.head -= 1;
                 new.head
             }
-            End::Tail => record.head + record.len,
+            End::Tail => Spans::read(&self.source, &record, version)?.outermost(end).end,
         };
         new.count_bytes(None, Some(element.len() as u64));
         self.source.put_value(Family::Elements, place_key(version, place), element, true)?;
@@ -31,147 +55,147 @@ impl Txn<'_> {
     }
 
     pub(crate) fn pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
-        let Some((record, version)) = self.existing(key)? else { return Ok(None) };
-        self.source.before_pop(&record, version, end)?;
-        let mut new = Record { len: record.len - 1, ..record };
-        let place = match end {
-            End::Head => {
-                new.head += 1;
-                record.head
-            }
-            End::Tail => record.head + new.len,
+        let Some(list) = self.open_list(key)? else { return Ok(None) };
+        let (List { record, version, .. }, span) = (&list, list.spans.outermost(end));
+        self.source.before_pop(record, *version, &span, end)?;
+        let place = if end == End::Head { span.start } else { span.end - 1 };
+        let part = || Part::Element(*version, place);
+        let element = self.value(key, Family::Elements, &place_key(*version, place), part)?;
+        self.source.delete(Family::Elements, place_key(*version, place))?;
+        let first = u64::from(end == End::Head);
+        let mut new = if len(&span) == 1 {
+            self.save_spans(&list, &list.spans.slice(first..first + record.len - 1).collect())?
+        } else {
+            Record { head: record.head + first, len: record.len - 1, ..*record }
         };
-        let part = || Part::Element(version, place);
-        let element = self.value(key, Family::Elements, &place_key(version, place), part)?;
         new.count_bytes(element.as_ref().map(|element| element.len() as u64), None);
-        self.source.delete(Family::Elements, place_key(version, place))?;
-        self.save_or_drop(key, record, new)?;
+        self.save_or_drop(key, *record, new)?;
         Ok(element)
     }
 
     pub(crate) fn replace(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
-        let Some((record, version)) = self.existing(key)? else { return Ok(()) };
+        let Some(List { record, version, spans, .. }) = self.open_list(key)? else { return Ok(()) };
         debug_assert!(index < record.len, "the index must exist");
-        if index < record.len {
-            let mut new = Record { bytes: record.bytes - record.average_bytes(1), ..record };
-            new.count_bytes(None, Some(element.len() as u64));
-            self.source.put_value(
-                Family::Elements,
-                place_key(version, record.head + index),
-                element,
-                false,
-            )?;
-            self.save(key, Some(record), Some(new), NO_VALUE)?;
-        }
-        Ok(())
-    }
-
-    /// Inserts an element before an index, shifting those towards the nearer end.
-    pub(crate) fn insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
-        let (old, record) = self.collection(key, Kind::List)?;
-        let Some(version) = record.version else { return Ok(()) };
-        debug_assert!(index <= record.len, "the index must be at most the length");
-        let index = index.min(record.len);
-        let mut new = Record { len: record.len + 1, ..record };
-        let (first, past_end) = (record.head, record.head + record.len);
-        if index < record.len / 2 {
-            new.head -= 1;
-            self.move_elements(key, version, first, first + index, Shift::Down(1))?;
-        } else {
-            self.move_elements(key, version, first + index, past_end, Shift::Up(1))?;
-        }
+        let Some(place) = spans.place(index) else { return Ok(()) };
+        let mut new = Record { bytes: record.bytes - record.average_bytes(1), ..record };
         new.count_bytes(None, Some(element.len() as u64));
-        self.source.put_value(Family::Elements, place_key(version, new.head + index), element, false)?;
-        self.save(key, old, Some(new), NO_VALUE)
+        self.source.put_value(Family::Elements, place_key(version, place), element, false)?;
+        self.save(key, Some(record), Some(new), NO_VALUE)
     }
 
-    /// Removes elements and closes the gaps, shifting those towards the nearer end.
+    /// Inserts an element before an index.
+    pub(crate) fn insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
+        let Some(list) = self.open_list(key)?.filter(|list| index < list.record.len) else {
+            return self.push(key, End::Tail, element);
+        };
+        let edited = list.spans.with(index);
+        let shift = if index < list.record.len - index { (index + 1, End::Head) } else { (index, End::Tail) };
+        let target = self.layout(&list, &edited, shift)?;
+        let moves = edited.without(&[index]).moves_to(&target.without(&[index]));
+        let mut new = self.rearrange(&list, &moves, &target)?;
+        new.count_bytes(None, Some(element.len() as u64));
+        let place = target.place(index).ok_or_else(|| damaged("the spans of a list"))?;
+        self.source.put_value(Family::Elements, place_key(list.version, place), element, false)?;
+        self.save(key, Some(list.record), Some(new), NO_VALUE)
+    }
+
     pub(crate) fn remove_elements(&mut self, key: &[u8], indices: &[u64]) -> Outcome<()> {
         debug_assert!(indices.is_sorted_by(|left, right| left < right), "the indices must ascend");
-        let Some((record, version)) = self.existing(key)? else { return Ok(()) };
-        let inside = indices.partition_point(|index| *index < record.len);
-        let (Some(&lowest), Some(&highest)) = (indices[..inside].first(), indices[..inside].last()) else {
-            return Ok(());
-        };
-        let removed: Vec<u64> = indices[..inside].iter().map(|index| record.head + index).collect();
-        let (first, past_end, count) = (record.head, record.head + record.len, removed.len() as u64);
-        let mut new =
-            Record { len: record.len - count, bytes: record.bytes - record.average_bytes(count), ..record };
-        if record.len - lowest <= highest + 1 {
-            // Elements between the n-th removed one and the next shift down by n.
-            for (n, place) in (1..).zip(&removed) {
-                let end = removed.get(n as usize).copied().unwrap_or(past_end);
-                self.move_elements(key, version, place + 1, end, Shift::Down(n))?;
-            }
-            self.source.drop_places(Family::Elements, version, past_end - count, past_end)?;
-        } else {
-            for (n, place) in (1..).zip(removed.iter().rev()) {
-                let before = removed.len().checked_sub(n as usize + 1).map(|at| removed[at] + 1);
-                self.move_elements(key, version, before.unwrap_or(first), *place, Shift::Up(n))?;
-            }
-            self.source.drop_places(Family::Elements, version, first, first + count)?;
-            new.head += count;
-        }
-        self.save_or_drop(key, record, new)
+        let Some(list) = self.open_list(key)? else { return Ok(()) };
+        let record = list.record;
+        let indices = &indices[..indices.partition_point(|index| *index < record.len)];
+        let (Some(&lowest), Some(&highest)) = (indices.first(), indices.last()) else { return Ok(()) };
+        let (edited, count) = (list.spans.without(indices), indices.len() as u64);
+        let is_near_tail = record.len - lowest <= highest + 1;
+        let shift = if is_near_tail { (lowest, End::Tail) } else { (highest + 1 - count, End::Head) };
+        let target = self.layout(&list, &edited, shift)?;
+        let new = self.rearrange(&list, &edited.moves_to(&target), &target)?;
+        self.save_or_drop(key, record, Record { bytes: record.bytes - record.average_bytes(count), ..new })
     }
 
     /// Keeps the elements `start..end`.
     pub(crate) fn trim(&mut self, key: &[u8], start: u64, end: u64) -> Outcome<()> {
-        let Some((record, version)) = self.existing(key)? else { return Ok(()) };
-        let end = end.min(record.len);
-        let start = start.min(end);
-        let (first, past_end) = (record.head, record.head + record.len);
-        self.source.drop_places(Family::Elements, version, first, first + start)?;
-        self.source.drop_places(Family::Elements, version, first + end, past_end)?;
-        let new = Record {
-            head: first + start,
-            len: end - start,
-            bytes: record.average_bytes(end - start),
-            ..record
-        };
-        self.save_or_drop(key, record, new)
+        let Some(list) = self.open_list(key)? else { return Ok(()) };
+        let new = self.rearrange(&list, &[], &list.spans.slice(start..end).collect())?;
+        self.save_or_drop(key, list.record, Record { bytes: list.record.average_bytes(new.len), ..new })
     }
 
-    /// Shifts the elements at positions `from..to`, a window at a time, starting on the side they shift to.
-    fn move_elements(&mut self, key: &[u8], version: u64, from: u64, to: u64, shift: Shift) -> Outcome<()> {
-        let (mut from, mut to) = (from, to);
-        while from < to {
-            let window = match shift {
-                Shift::Down(_) => (from, to.min(from + WINDOW)),
-                Shift::Up(_) => (from.max(to.saturating_sub(WINDOW)), to),
-            };
-            for (place, element) in self.elements(key, version, window)? {
-                let place = match shift {
-                    Shift::Down(by) => place - by,
-                    Shift::Up(by) => place + by,
-                };
-                self.source.put_value(Family::Elements, place_key(version, place), &element, false)?;
-            }
-            match shift {
-                Shift::Down(_) => from = window.1,
-                Shift::Up(_) => to = window.0,
+    /// Moves some elements of a spliced list, whose values must be inline, towards a single span. Commands see no change.
+    /// Returns about how many more steps that takes.
+    pub(crate) fn straighten(&mut self, key: &[u8]) -> Outcome<u64> {
+        let Some(record @ Record { is_spliced: true, version: Some(version), .. }) =
+            self.stored_record(key)?
+        else {
+            return Ok(0);
+        };
+        let list = List { key, record, version, spans: Spans::read(&self.source, &record, version)? };
+        let most = (STEP_BYTES / record.average_bytes(1).max(1)).clamp(1, STEP_ELEMENTS);
+        let target = list.spans.straightened(most);
+        let new = self.rearrange(&list, &list.spans.moves_to(&target), &target)?;
+        self.forget_last();
+        self.source.put(Family::Meta, meta_key(key), new.encode(NO_VALUE))?;
+        Ok(if new.is_spliced { new.len.div_ceil(most) } else { 0 })
+    }
+
+    /// Chooses the spans after an edit. Shifting the elements between an index and an end undoes all that it has split.
+    fn layout(&self, list: &List<'_>, edited: &Spans, (index, end): (u64, End)) -> Outcome<Spans> {
+        let shifted = if end == End::Head { index } else { edited.len() - index };
+        let may_splice = self.source.cluster_version >= WITH_SPLICED_LISTS;
+        if may_splice && shifted > MAX_SHIFT && edited.all().len() <= 2 * MAX_SPANS {
+            let joined = edited.joined(MAX_SPANS);
+            let moves = edited.moves_to(&joined);
+            let moved: u64 = moves.iter().map(|moved| len(&moved.from)).sum();
+            if moved < shifted && self.are_few_bytes(list.version, &moves)? {
+                return Ok(joined);
             }
         }
-        Ok(())
+        Ok(edited.shifted(index, end))
     }
 
-    fn elements(&self, key: &[u8], version: u64, (from, to): (u64, u64)) -> Outcome<Vec<(u64, Vec<u8>)>> {
-        let mut found = Vec::new();
-        let range = KeyRange::new(place_key(version, from), place_key(version, to));
-        let part = |place: &[u8]| Ok(Part::Element(version, split_place_key(place)?));
-        self.scan_values(key, Family::Elements, &range, Direction::Forward, part, &mut |place, element| {
-            found.push((split_place_key(place)?, element.to_vec()));
-            Ok(Flow::Continue(()))
+    fn are_few_bytes(&self, version: u64, moves: &[Move]) -> Outcome<bool> {
+        let mut bytes = 0;
+        for Move { from, .. } in moves {
+            let range = place_range(version, from);
+            let flow = self.source.scan(Family::Elements, &range, Direction::Forward, &mut |_, stored| {
+                bytes += self.live_len(stored)?.unwrap_or(0);
+                Ok(if bytes > MAX_JOINED_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
+            })?;
+            if flow.is_break() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Moves elements, and deletes those outside the new spans. Returns the record with these spans.
+    fn rearrange(&mut self, list: &List<'_>, moves: &[Move], target: &Spans) -> Outcome<Record> {
+        // One move may end where another begins, so all are read first.
+        let (mut elements, sources) = (Vec::new(), moves.iter().map(|moved| moved.from.clone()));
+        self.scan_elements(list.key, list.version, sources, Direction::Forward, &mut |element| {
+            elements.push(element.to_vec());
+            Flow::Continue(())
         })?;
-        Ok(found)
+        for span in list.spans.vacated_by(target) {
+            self.source.drop_places(Family::Elements, list.version, span.start, span.end)?;
+        }
+        let mut elements = elements.into_iter();
+        for place in moves.iter().flat_map(|Move { from, to }| *to..to + len(from)) {
+            let element = elements.next().ok_or_else(|| damaged("the elements of a list"))?;
+            self.source.put_value(Family::Elements, place_key(list.version, place), &element, false)?;
+        }
+        self.save_spans(list, target)
     }
-}
 
-/// How far elements move.
-#[derive(Clone, Copy, Debug)]
-enum Shift {
-    /// Towards the head.
-    Down(u64),
-    /// Towards the tail.
-    Up(u64),
+    /// Stores the spans, and returns the record that goes with them.
+    fn save_spans(&mut self, list: &List<'_>, spans: &Spans) -> Outcome<Record> {
+        let is_spliced = spans.all().len() > 1;
+        if !spans.joints().eq(list.spans.joints()) {
+            if is_spliced {
+                self.source.put(Family::Chunks, spans_key(list.version), spans.encode())?;
+            } else {
+                self.source.delete(Family::Chunks, spans_key(list.version))?;
+            }
+        }
+        Ok(Record { head: spans.outermost(End::Head).start, len: spans.len(), is_spliced, ..list.record })
+    }
 }

@@ -7,6 +7,7 @@
 //! | [`read`] | [`Keyspace`](adapter_api::Keyspace) over them |
 //! | [`members`], [`packing`] | reading and writing elements, packed or in rows |
 //! | [`scores`], [`tree`] | sorted sets in the order of scores, and their counted tree |
+//! | [`spans`] | the positions of a list's elements |
 //! | [`view`] | a consistent view for one read command |
 //! | [`txn`] | a run in progress: its effects, overlaid on the store |
 //! | [`keys`], [`strings`], [`collections`], [`fields`], [`lists`], [`streams`] | [`KeyspaceMut`](adapter_api::KeyspaceMut) over a run |
@@ -14,12 +15,13 @@
 mod collections;
 mod fields;
 mod keys;
-mod lists;
+pub(crate) mod lists;
 pub(crate) mod members;
 mod packing;
 mod read;
 pub(crate) mod reader;
 mod scores;
+pub(crate) mod spans;
 mod streams;
 mod strings;
 pub(crate) mod tree;

@@ -10,15 +10,17 @@ use adapter_api::keyspace::{
     ScoreStart, ScoreVisitor, stored_clock_offset,
 };
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{ranges_from, split_name};
 use crate::embedded::db::scan::Visitor;
 use crate::embedded::db::schema::{
-    Family, Record, deadline_key, decode_score, meta_start, place_key, record_key, split_deadline_key,
-    split_meta_key, split_place_key, split_record_key,
+    Family, Record, deadline_key, decode_score, meta_start, place_key, place_range, record_key,
+    split_deadline_key, split_meta_key, split_record_key,
 };
 use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::spans::{Span, Spans};
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::Part;
 
@@ -95,18 +97,17 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
             total += self.live_len(stored)?.map_or(0, |len| field.len() as u64 + len);
             Ok(if total < limit { Flow::Continue(()) } else { Flow::Break(()) })
         };
-        let _ = if meta.kind == Kind::Hash {
-            self.scan_members(&content, Point(0), &mut |_, field, stored| add(field, stored))?
+        if meta.kind == Kind::Hash {
+            let _ = self.scan_members(&content, Point(0), &mut |_, field, stored| add(field, stored))?;
         } else {
-            let [first, end] =
-                [0, meta.len].map(|index| place_key(content.version, content.record.head + index));
-            self.source.scan(
-                Family::Elements,
-                &KeyRange::new(first, end),
-                Direction::Forward,
-                &mut |_, stored| add(b"", stored),
-            )?
-        };
+            for span in Spans::read(&self.source, &content.record, content.version)?.all() {
+                let (rows, add) =
+                    (place_range(content.version, span), &mut |_: &[u8], stored: &[u8]| add(b"", stored));
+                if self.source.scan(Family::Elements, &rows, Direction::Forward, add)?.is_break() {
+                    break;
+                }
+            }
+        }
         Ok(total.min(limit))
     }
 
@@ -309,11 +310,8 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
 
     fn list_get(&self, key: &[u8], index: u64) -> Outcome<Option<Bytes>> {
         let key = &*self.name(key)?;
-        let Some((record, version)) = self.content(key)? else { return Ok(None) };
-        if index >= record.len {
-            return Ok(None);
-        }
-        let place = record.head + index;
+        let Some((version, spans)) = self.list(key)? else { return Ok(None) };
+        let Some(place) = spans.place(index) else { return Ok(None) };
         self.value(key, Family::Elements, &place_key(version, place), || Part::Element(version, place))
     }
 
@@ -325,21 +323,19 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         visit: &mut ElementVisitor<'_>,
     ) -> Outcome<()> {
         let key = &*self.name(key)?;
-        let Some((record, version)) = self.content(key)? else { return Ok(()) };
-        if from >= record.len {
+        let Some((version, spans)) = self.list(key)?.filter(|(_, spans)| from < spans.len()) else {
             return Ok(());
-        }
-        let (first, past_end) = match direction {
-            Direction::Forward => (from, record.len),
-            Direction::Backward => (0, from + 1),
         };
-        let range = KeyRange::new(
-            place_key(version, record.head + first),
-            place_key(version, record.head + past_end),
-        );
-        let part = |place: &[u8]| Ok(Part::Element(version, split_place_key(place)?));
-        self.scan_values(key, Family::Elements, &range, direction, part, &mut |place, element| {
-            Ok(visit(split_place_key(place)?.wrapping_sub(record.head), element))
+        let (indices, step) =
+            if direction == Direction::Forward { (from..u64::MAX, 1) } else { (0..from + 1, -1) };
+        let (mut parts, mut next) = (SmallVec::<[Span; 1]>::from_iter(spans.slice(indices)), from);
+        if direction == Direction::Backward {
+            parts.reverse();
+        }
+        self.scan_elements(key, version, parts.into_iter(), direction, &mut |element| {
+            let index = next;
+            next = index.wrapping_add_signed(step);
+            visit(index, element)
         })
     }
 

@@ -8,13 +8,13 @@ use adapter_api::keyspace::following::ReplayClock;
 use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point};
 use bytes::Bytes;
 
-use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{Name, name_of, split_name};
 use crate::embedded::db::schema::{
-    self, Family, Record, meta_key, place_key, split_place_key, version_range,
+    self, Family, Record, meta_key, place_range, split_place_key, version_range,
 };
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::spans::{Span, Spans};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
 
@@ -34,9 +34,6 @@ pub(crate) struct TypedKeyspace<S> {
     /// Cached because every `XADD` reads it.
     pub(super) clock_offset: Cell<Option<i64>>,
 }
-
-/// The callback of a scan of values, given the row key and the value.
-pub(crate) type ValueVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
 
 /// The record read last, with the value of a short string.
 #[derive(Default)]
@@ -272,21 +269,33 @@ impl<S: Reader> TypedKeyspace<S> {
         ValueScan { keyspace: self, key, is_missing: false }
     }
 
-    /// Visits the values of a range of a list or a string.
-    pub(crate) fn scan_values(
+    /// Visits the elements of a list, one span after another.
+    pub(super) fn scan_elements(
         &self,
         key: &[u8],
-        family: Family,
-        range: &KeyRange,
+        version: u64,
+        spans: impl Iterator<Item = Span>,
         direction: Direction,
-        part: impl Fn(&[u8]) -> Outcome<Part>,
-        visit: &mut ValueVisitor<'_>,
+        visit: &mut impl FnMut(&[u8]) -> Flow,
     ) -> Outcome<()> {
         let mut values = self.values(key);
-        let _ = self.source.scan(family, range, direction, &mut |place, stored| {
-            values.offer(stored, || part(place), |value, _| visit(place, value))
-        })?;
+        for span in spans {
+            let range = place_range(version, &span);
+            let flow = self.source.scan(Family::Elements, &range, direction, &mut |place, stored| {
+                let part = || Ok(Part::Element(version, split_place_key(place)?));
+                values.offer(stored, part, |element, _| Ok(visit(element)))
+            })?;
+            if flow.is_break() {
+                break;
+            }
+        }
         values.finish()
+    }
+
+    /// The version and the spans of the list at a key.
+    pub(crate) fn list(&self, key: &[u8]) -> Outcome<Option<(u64, Spans)>> {
+        let Some((record, version)) = self.content(key)? else { return Ok(None) };
+        Ok(Some((version, Spans::read(&self.source, &record, version)?)))
     }
 
     /// Returns [`Stop::Pending`] unless all values of a key's content are inline. Required before content is moved
@@ -329,19 +338,22 @@ impl<S: Reader> TypedKeyspace<S> {
     pub(super) fn read_chunks(&self, key: &[u8], version: u64, start: u64, end: u64) -> Outcome<Vec<u8>> {
         self.source.check_bytes(end.saturating_sub(start))?;
         let mut out = vec![0; end.saturating_sub(start) as usize];
-        let (first, past_end) = (start / schema::CHUNK, end.div_ceil(schema::CHUNK));
-        let range = KeyRange::new(place_key(version, first), place_key(version, past_end));
-        let part = |place: &[u8]| Ok(Part::Piece(version, split_place_key(place)?));
-        self.scan_values(key, Family::Chunks, &range, Direction::Forward, part, &mut |place, chunk| {
-            let at = split_place_key(place)? * schema::CHUNK;
-            let (from, to) = (start.max(at), end.min(at + chunk.len() as u64));
-            if from < to {
-                let target = &mut out[(from - start) as usize..(to - start) as usize];
-                target.copy_from_slice(&chunk[(from - at) as usize..(to - at) as usize]);
-            }
-            Ok(Flow::Continue(()))
+        let range = place_range(version, &(start / schema::CHUNK..end.div_ceil(schema::CHUNK)));
+        let mut values = self.values(key);
+        let _ = self.source.scan(Family::Chunks, &range, Direction::Forward, &mut |place, stored| {
+            let number = split_place_key(place)?;
+            let copy = |chunk: &[u8], _| {
+                let at = number * schema::CHUNK;
+                let (from, to) = (start.max(at), end.min(at + chunk.len() as u64));
+                if from < to {
+                    let target = &mut out[(from - start) as usize..(to - start) as usize];
+                    target.copy_from_slice(&chunk[(from - at) as usize..(to - at) as usize]);
+                }
+                Ok(Flow::Continue(()))
+            };
+            values.offer(stored, || Ok(Part::Piece(version, number)), copy)
         })?;
-        Ok(out)
+        values.finish().map(|()| out)
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) enum KeyState {
         /// The rows that a packed collection stands for, in order.
         packed: Option<Vec<Row>>,
     },
+    /// A list whose positions are not consecutive, with the number and the approximate size of its elements.
+    Spliced { len: u64, bytes: u64 },
 }
 
 /// The callback of a scan, given a row's key and encoded value.
@@ -131,6 +133,9 @@ impl<'s> FlushBatch<'s> {
 
 fn key_state(record: &Record, value: Value<'_>) -> Outcome<KeyState> {
     let Some(version) = record.version else { return Ok(KeyState::Short(StoredValue::of(value))) };
+    if record.is_spliced {
+        return Ok(KeyState::Spliced { len: record.len, bytes: record.bytes });
+    }
     let packed = match value {
         Value::Inline(body) if record.is_packed => Some(rows_of(version, body)?),
         _ => None,

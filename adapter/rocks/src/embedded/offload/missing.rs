@@ -125,12 +125,6 @@ impl Store {
         std::iter::from_fn(move || Some(next()).filter(|page| !page.as_ref().is_ok_and(Vec::is_empty)))
     }
 
-    /// The position of the first element, if the key is a list.
-    pub(crate) fn list_head(&self, key: &[u8]) -> Outcome<u64> {
-        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record.head);
-        self.get(None, Family::Meta, &meta_key(key), decode)?.unwrap_or(Ok(0))
-    }
-
     /// Queues a key to be replaced as a whole on the remote storage. Returns false if it still has a remote value. The
     /// caller must exclude runs.
     pub(crate) fn flush_again(&self, key: &[u8]) -> Result<bool, StorageError> {

@@ -9,6 +9,7 @@ mod databases;
 mod durability;
 mod large;
 mod layouts;
+mod lists;
 mod merge;
 mod model;
 mod record_cache;

@@ -59,7 +59,7 @@ pub(crate) struct Plan {
     rewritten: u64,
     /// The number of keys that wait for the rewrite budget.
     pub(crate) throttled: usize,
-    /// The lists that are cheaper to write anew than to extend at their heads.
+    /// The lists to write anew: they are spliced, or that is cheaper than extending their heads.
     pub(crate) renewals: Vec<Vec<u8>>,
     /// Placements that hold wherever the flush is interrupted. They are durable before anything is sent.
     pub(crate) pending_ops: Vec<(Vec<u8>, Option<Placement>)>,
@@ -184,6 +184,11 @@ impl<'c, 's> Planner<'c, 's> {
             KeyState::Short(StoredValue::Remote) => Ok(()),
             KeyState::Short(StoredValue::Inline(value)) => {
                 self.add_short(key, value, placement.is_some());
+                Ok(())
+            }
+            KeyState::Spliced { len, bytes } => {
+                parts.extend(has_moved.then(moved_marker));
+                self.add_spliced_list(key, len, bytes, parts);
                 Ok(())
             }
             KeyState::Content { kind, version, head, len, packed } => {

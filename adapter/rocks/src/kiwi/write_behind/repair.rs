@@ -16,12 +16,17 @@ use super::error::FlushError;
 use crate::embedded::db::names::split_name;
 use crate::embedded::db::schema::CHUNK;
 use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::spans::Spans;
+use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::remote::{Part, RemoteValue};
 use crate::embedded::offload::value_ref::ValuePointer;
+use crate::embedded::upkeep::{CHORE_PAUSE, commit_chore};
 use crate::kiwi::connection_state::{MAX_REPAIRS, missing_value_message};
 
 /// Passes over a key. Concurrent writes can hide a value from one pass, or store a pointer again.
 const PASSES: usize = 3;
+/// The steps for straightening a list, as a multiple of the estimate. It may have to start anew once.
+const STEP_ALLOWANCE: u64 = 3;
 
 impl Worker {
     /// Repairs the keys that readers have reported.
@@ -76,6 +81,19 @@ impl Worker {
         Ok(false)
     }
 
+    /// Gives a repaired list consecutive positions, which a placement needs. Further edits can undo that as fast, so the
+    /// number of steps is limited; the next flush then asks again.
+    pub(super) fn straighten(&self, store: &Store, key: &[u8]) -> Result<(), StorageError> {
+        let step = || self.index.between_runs(|| commit_chore(store, |txn| txn.straighten(key)));
+        for _ in 0..STEP_ALLOWANCE * step()? {
+            std::thread::sleep(CHORE_PAUSE);
+            if self.is_stopping() || step()? == 0 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Those of the values that the cache, Kiwi or a peer has.
     fn recover(
         &self,
@@ -84,12 +102,13 @@ impl Worker {
         needs: Vec<RemoteValue>,
     ) -> Result<Vec<(RemoteValue, Bytes)>, StorageError> {
         let found = self.runtime.block_on(self.fetcher.fetch_uncached(needs))?;
-        let head = store.list_head(key).map_err(storage_error)?;
+        let list = View::fixed(store, 0).list(key).map_err(storage_error)?;
+        let spans = list.as_ref().map(|(_, spans)| spans);
         let (id, client_key) = split_name(key);
         let database = store.state().databases.number(id);
         let lost = found.iter().filter(|(_, value)| value.is_none());
         let calls: Vec<_> =
-            lost.filter_map(|(need, _)| Some(read_of(database?, client_key, head, need))).collect();
+            lost.filter_map(|(need, _)| read_of(database?, client_key, spans, need)).collect();
         let mut offered = HashMap::new();
         if let Some(cluster) = self.control.cluster().filter(|_| !calls.is_empty()) {
             for reply in self.runtime.block_on(cluster.read_from_peers(calls)).into_iter().flatten() {
@@ -105,13 +124,13 @@ impl Worker {
     }
 }
 
-/// The command that returns one value. `head` is the position of a list's first element.
-fn read_of(database: u8, key: &[u8], head: u64, (id, pointer): &RemoteValue) -> ReadCall {
+/// The command that returns one value, unless it is an element that the list no longer has.
+fn read_of(database: u8, key: &[u8], spans: Option<&Spans>, (id, pointer): &RemoteValue) -> Option<ReadCall> {
     let (key, text) = (Bytes::copy_from_slice(key), |number: u64| Bytes::from(number.to_string()));
     let args = match &id.part {
         Part::String => vec!["get".into(), key],
         Part::Field(_, field) => vec!["hget".into(), key, field.clone()],
-        Part::Element(_, place) => vec!["lindex".into(), key, text(place.saturating_sub(head))],
+        Part::Element(_, place) => vec!["lindex".into(), key, text(spans?.index(*place)?)],
         Part::Piece(_, number) => {
             vec![
                 "getrange".into(),
@@ -121,7 +140,7 @@ fn read_of(database: u8, key: &[u8], head: u64, (id, pointer): &RemoteValue) -> 
             ]
         }
     };
-    ReadCall { database, args }
+    Some(ReadCall { database, args })
 }
 
 #[cfg(test)]

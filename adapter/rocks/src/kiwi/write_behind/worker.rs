@@ -257,9 +257,9 @@ impl Worker {
     /// Prepares the renewals that a flush has asked for, and waits if only throttled changes are left.
     fn follow_up(&self, store: &Store, flushed: &Flushed, longest: Duration) -> Result<(), StorageError> {
         for key in &flushed.renewals {
-            if !self.repair(store, key)?
-                && let Some((id, _)) = self.first_lost(store, key)?
-            {
+            if self.repair(store, key)? {
+                self.straighten(store, key)?;
+            } else if let Some((id, _)) = self.first_lost(store, key)? {
                 self.losses.note(&id);
             }
         }

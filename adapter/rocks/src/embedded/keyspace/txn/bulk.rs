@@ -5,9 +5,9 @@ use adapter_api::keyspace::{Direction, Flow, Kind};
 use rocksdb::WriteBatch;
 
 use super::Overlay;
-use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Record, place_key, record_key, split_record_key, version_range};
+use crate::embedded::db::schema::{Family, Record, place_range, record_key, split_record_key, version_range};
 use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::spans::Spans;
 
 /// The size of one write, bytes.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
@@ -20,14 +20,14 @@ impl Overlay<'_> {
         self.may_spill()?;
         (self.unspilled_from, self.has_spilled) = (self.state.next_version, true);
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES);
-        let rows = match record.kind {
-            // Trimmed elements stay visible to a scan until their range deletion reaches RocksDB.
-            Kind::List => {
-                KeyRange::new(place_key(from, record.head), place_key(from, record.head + record.len))
-            }
-            _ => version_range(from),
-        };
-        for &family in record.families() {
+        let mut parts = Vec::from_iter(record.families().iter().map(|family| (*family, version_range(from))));
+        if record.kind == Kind::List {
+            // Removed elements stay visible to a scan until their range deletion reaches RocksDB.
+            parts.retain(|(family, _)| *family != Family::Elements);
+            let spans = Spans::read(self, record, from)?;
+            parts.extend(spans.all().iter().map(|span| (Family::Elements, place_range(from, span))));
+        }
+        for (family, rows) in parts {
             let _ = self.scan(family, &rows, Direction::Forward, &mut |key, value| {
                 self.store.put(&mut batch, family, &record_key(to, split_record_key(key)?), value)?;
                 if batch.size_in_bytes() >= BATCH_BYTES {
@@ -46,7 +46,7 @@ impl Overlay<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::embedded::db::schema::Family;
+    use crate::embedded::db::schema::place_key;
     use crate::embedded::keyspace::txn::Txn;
     use crate::embedded::tests::{around, new_store, put_list};
 

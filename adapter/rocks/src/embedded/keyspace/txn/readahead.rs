@@ -4,10 +4,10 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, End, Flow};
 
 use super::Overlay;
-use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::scan::{Scan, ScanBase};
-use crate::embedded::db::schema::{Family, Record, place_key};
+use crate::embedded::db::schema::{Family, Record, place_range};
+use crate::embedded::keyspace::spans::{Span, len};
 
 /// Reading ahead starts with this many pops in a row from one list.
 const STREAK: u64 = 4;
@@ -21,7 +21,7 @@ const MAX_BYTES: u64 = 64 * 1024;
 pub(super) struct Readahead {
     version: u64,
     pops: u64,
-    places: std::ops::Range<u64>,
+    places: Span,
     /// In the order of their keys.
     rows: Vec<(RowKey, Vec<u8>)>,
 }
@@ -34,28 +34,26 @@ impl Readahead {
 }
 
 impl Overlay<'_> {
-    /// Counts a pop, and prefetches elements at that end of the list once the pops form a streak.
-    pub(crate) fn before_pop(&mut self, list: &Record, version: u64, end: End) -> Outcome<()> {
+    /// Counts a pop, and prefetches elements of the span at that end of the list once the pops form a streak.
+    pub(crate) fn before_pop(&mut self, list: &Record, version: u64, span: &Span, end: End) -> Outcome<()> {
         let ahead = &mut self.readahead;
         if ahead.version != version {
             *ahead = Readahead { version, ..Readahead::default() };
         }
         ahead.pops += 1;
-        let past_end = list.head + list.len;
-        let next = if end == End::Head { list.head } else { past_end - 1 };
+        let next = if end == End::Head { span.start } else { span.end - 1 };
         let is_committed = version < self.new_from && self.speculation.is_none() && self.dry_run.is_none();
         if ahead.pops < STREAK || ahead.places.contains(&next) || !is_committed {
             return Ok(());
         }
         let fitting = MAX_BYTES / list.average_bytes(1).max(1);
-        let count = (ahead.pops * STREAK).min(MAX_ELEMENTS).min(fitting).min(list.len);
+        let count = (ahead.pops * STREAK).min(MAX_ELEMENTS).min(fitting).min(len(span));
         if count < STREAK {
             return Ok(());
         }
-        ahead.places = if end == End::Head { next..next + count } else { past_end - count..past_end };
+        ahead.places = if end == End::Head { next..next + count } else { span.end - count..span.end };
         ahead.rows.clear();
-        let range =
-            KeyRange::new(place_key(version, ahead.places.start), place_key(version, ahead.places.end));
+        let range = place_range(version, &ahead.places);
         let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
         let mut bytes = 0;
         let _ = self.store.scan_newest(

@@ -8,7 +8,9 @@ use super::mark::Removed;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::record::ELEMENT_OVERHEAD;
-use crate::embedded::db::schema::{CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, version_start};
+use crate::embedded::db::schema::{
+    CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, spans_key, version_start,
+};
 use crate::embedded::keyspace::reader::Reader;
 
 /// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
@@ -42,6 +44,10 @@ impl Overlay<'_> {
     fn drop_version(&mut self, record: &Record, version: u64) -> Outcome<()> {
         let count = match record.kind {
             Kind::String => return self.drop_places(Family::Chunks, version, 0, record.len.div_ceil(CHUNK)),
+            Kind::List if record.is_spliced => {
+                self.delete_range(Family::Elements, version_start(version), version_start(version + 1));
+                return self.delete(Family::Chunks, spans_key(version));
+            }
             Kind::List => {
                 let end = record.head.saturating_add(record.len);
                 return self.drop_places(Family::Elements, version, record.head, end);

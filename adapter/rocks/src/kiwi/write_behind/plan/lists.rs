@@ -90,6 +90,15 @@ impl Planner<'_, '_> {
         self.set_elements(content, &kept, parts)
     }
 
+    /// Kiwi would rewrite a list for each edit in its middle, so it gets all of them with one renewal. Until then its copy
+    /// stays as it is, and still has the evicted elements at their positions.
+    pub(super) fn add_spliced_list(&mut self, key: &[u8], len: u64, bytes: u64, parts: DirtyParts) {
+        if self.may_rewrite(key, len * ELEMENT_COST + bytes) {
+            self.plan.renewals.push(key.to_vec());
+        }
+        self.defer(key, parts);
+    }
+
     /// Plans the first flush of a list, replacing whatever Kiwi has under its key.
     fn begin_list(&mut self, content: &Content<'_>) -> Result<(), StorageError> {
         let mut pushes = RequestPacker::new(&[b"RPUSH", content.key]);
