@@ -417,7 +417,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     fn announce(&self, index: u64, batch: &Batch) {
-        self.waiting.push(index, batch);
+        self.waiting.push(&self.store.load(), index, batch);
     }
 
     async fn preload(&self, calls: &[ReadCall]) {

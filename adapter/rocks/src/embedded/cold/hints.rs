@@ -10,7 +10,7 @@ use super::readers::Readers;
 use super::{Load, STOP};
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::schema::{
-    CHUNK, Family, KeyBuf, Record, member_key, meta_key, place_key, version_range,
+    CHUNK, Family, KeyBuf, Record, member_key, meta_key, place_key, spans_key, version_range,
 };
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::MAX_POINT_DELETES;
@@ -70,10 +70,14 @@ impl Hints {
         readers.load(store, self.rows(store)).await;
     }
 
-    /// Like `load`. Blocking.
-    pub(super) fn load_now(&self, store: &Store, readers: &Readers, missed: Vec<Load>) {
-        readers.load_now(store, self.records(store, missed));
-        readers.load_now(store, self.rows(store));
+    /// Like `load`. Returns whether anything was loaded. Blocking.
+    pub(super) fn load_now(&self, store: &Store, readers: &Readers, missed: Vec<Load>) -> bool {
+        let load = |loads: Vec<Load>| {
+            let count = loads.len();
+            readers.load_now(store, loads);
+            count
+        };
+        load(self.records(store, missed)) + load(self.rows(store)) > 0
     }
 
     fn records(&self, store: &Store, missed: Vec<Load>) -> Vec<Load> {
@@ -108,6 +112,9 @@ fn row_of(record: &Record, part: &Part) -> Option<Load> {
     Some(match (record.kind, part) {
         (Kind::String, Part::End(end)) => at(index(end) / CHUNK),
         (Kind::String, Part::Offset(offset)) => at(offset / CHUNK),
+        (Kind::List, Part::End(End::Tail)) if record.is_spliced => {
+            Load::Row(Family::Chunks, spans_key(version))
+        }
         (Kind::List, Part::End(end)) => at(record.head + index(end)),
         (Kind::String | Kind::List, _) => return None,
         (_, Part::Removal) if record.len > MAX_POINT_DELETES => return None,

@@ -1,9 +1,12 @@
 //! When a run misses, the data of the following commands is loaded too: those of the run, and those of the entries that
-//! wait behind it. A run that never misses does not look ahead.
+//! wait behind it. While runs keep finding cold data, the loads of an entry start as soon as it is committed, so they overlap
+//! those of the run before it. A run that never misses does not look ahead.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::Receiver;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter_api::error::Outcome;
 use adapter_api::{Batch, Run, blocking};
@@ -19,14 +22,22 @@ const WINDOW: usize = 1024;
 const CACHE_PER_HINT: usize = 8 * 1024;
 /// The limit on the size of the waiting batches. It matters while nothing is applied.
 const MAX_WAITING_BYTES: usize = 48 << 20;
+/// The most batches whose loads start early. They share one window.
+const MAX_STARTED: usize = 8;
 
-/// Committed batches that are not applied yet and whose data has not been loaded.
+/// Committed batches that are not applied yet.
 #[derive(Default)]
-pub(crate) struct Waiting(Mutex<Queue>);
+pub(crate) struct Waiting {
+    queue: Mutex<Queue>,
+    /// Whether the latest run has needed data from the disk.
+    is_cold: AtomicBool,
+}
 
 #[derive(Default)]
 struct Queue {
-    /// With their log indexes.
+    /// The log indexes of those whose loads have started. Each then tells whether anything was missing.
+    started: VecDeque<(u64, Receiver<bool>)>,
+    /// The later ones, with their log indexes.
     batches: VecDeque<(u64, Batch)>,
     bytes: usize,
     /// The index of the last batch that a lookahead has taken.
@@ -41,10 +52,30 @@ impl Queue {
     }
 }
 
+impl Drop for Queue {
+    /// The loads keep the store open.
+    fn drop(&mut self) {
+        for (_, ended) in &self.started {
+            let _ = ended.recv();
+        }
+    }
+}
+
 impl Waiting {
-    pub(crate) fn push(&self, index: u64, batch: &Batch) {
+    pub(crate) fn push(&self, store: &Arc<Store>, index: u64, batch: &Batch) {
         let mut queue = self.lock();
-        if queue.bytes + batch.raw().len() <= MAX_WAITING_BYTES {
+        if self.is_cold.load(Ordering::Relaxed)
+            && queue.batches.is_empty()
+            && queue.started.len() < MAX_STARTED
+        {
+            let (store, batch) = (Arc::clone(store), batch.clone());
+            let ended = FOR_RUNS.spawn(move || {
+                let mut hints = Hints::default();
+                hints.add_batch(&store, &batch);
+                hints.take(window(&store) / MAX_STARTED).load_now(&store, &FOR_RUNS, Vec::new())
+            });
+            queue.started.push_back((index, ended));
+        } else if queue.bytes + batch.raw().len() <= MAX_WAITING_BYTES {
             queue.bytes += batch.raw().len();
             queue.batches.push_back((index, batch.clone()));
         }
@@ -57,9 +88,19 @@ impl Waiting {
         Some(batch)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Waits for the loads that have started up to an index. Returns whether there were any.
+    fn finish_up_to(&self, last: u64) -> bool {
+        let next = || self.lock().started.pop_front_if(|(index, _)| *index <= last);
+        std::iter::from_fn(next).filter(|(_, ended)| blocking(|| ended.recv()) == Ok(true)).count() > 0
     }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn window(store: &Store) -> usize {
+    (store.block_cache_bytes / CACHE_PER_HINT).min(WINDOW)
 }
 
 /// The miss handler of one run.
@@ -73,20 +114,23 @@ pub(crate) struct Lookahead<'a> {
     /// Taken by its first use, so that misses without a hint do not drive the loads ever further ahead.
     waiting: Cell<Option<&'a Waiting>>,
     hints: RefCell<Hints>,
+    is_cold: &'a AtomicBool,
 }
 
 impl<'a> Lookahead<'a> {
+    /// Waits for the loads that have started for the run.
     pub(crate) fn new(store: &'a Store, run: &'a Run, waiting: &'a Waiting) -> Self {
+        waiting.is_cold.store(waiting.finish_up_to(run.position.index), Ordering::Relaxed);
         let mut queue = waiting.lock();
         while queue.pop_up_to(run.position.index).is_some() {}
-        let waiting = Cell::new((queue.taken <= run.position.index).then_some(waiting));
         Self {
             store,
             batches: &run.batches,
             next: Cell::new(0),
             current: Cell::new(0),
-            waiting,
+            waiting: Cell::new((queue.taken <= run.position.index).then_some(waiting)),
             hints: RefCell::default(),
+            is_cold: &waiting.is_cold,
         }
     }
 
@@ -104,7 +148,7 @@ impl<'a> Lookahead<'a> {
         if self.next.get() > self.current.get() + 1 {
             return Hints::default();
         }
-        let window = (self.store.block_cache_bytes / CACHE_PER_HINT).min(WINDOW);
+        let window = window(self.store);
         let (mut hints, mut waiting) = (self.hints.borrow_mut(), None);
         while hints.len() < window && !hints.is_full() {
             let own = self.batches.get(self.next.get()).cloned();
@@ -121,6 +165,7 @@ impl<'a> Lookahead<'a> {
 
 impl MissHandler for Lookahead<'_> {
     fn missed(&self, loads: Vec<Load>) -> Outcome<()> {
+        self.is_cold.store(true, Ordering::Relaxed);
         blocking(|| self.next_window().load_now(self.store, &FOR_RUNS, loads));
         Ok(())
     }
@@ -168,8 +213,28 @@ mod tests {
     #[test]
     fn loads_stay_within_one_window_of_the_applied_entry() {
         let ((_dir, store), waiting, last) = (new_store(), Waiting::default(), WINDOW as u64);
-        (1..=3 * last).for_each(|index| waiting.push(index, &batch(1)));
+        let store = store.share();
+        (1..=3 * last).for_each(|index| waiting.push(&store, index, &batch(1)));
         let sizes = [1, 2, last - 1, last].map(|index| windows(&store, &waiting, index, 1));
         assert_eq!(sizes, [[WINDOW, 0], [1, 0], [1, 0], [WINDOW, 0]]);
+    }
+
+    #[test]
+    fn loads_start_early_for_a_few_entries_and_only_while_they_find_cold_data() {
+        let (_dir, store) = new_store();
+        let store = store.share();
+        for count in around(MAX_STARTED) {
+            let waiting = Waiting::default();
+            let counts = || {
+                let queue = waiting.lock();
+                [queue.started.len(), queue.batches.len()]
+            };
+            Lookahead::new(&store, &Run::default(), &waiting).missed(Vec::new()).unwrap();
+            (1..=count as u64).for_each(|index| waiting.push(&store, index, &batch(1)));
+            assert_eq!(counts(), [count.min(MAX_STARTED), count.saturating_sub(MAX_STARTED)]);
+            windows(&store, &waiting, count as u64, 1);
+            waiting.push(&store, count as u64 + 1, &batch(1));
+            assert_eq!(counts(), [0, 1]);
+        }
     }
 }

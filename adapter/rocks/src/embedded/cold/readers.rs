@@ -59,6 +59,18 @@ impl Readers {
         }
     }
 
+    /// Runs work on one of the threads, and sends its result. If it waits for loads, the caller must leave threads for them.
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> mpsc::Receiver<T> {
+        let (done, ended) = mpsc::channel();
+        if let Some(pool) = &self.pool {
+            pool.spawn_blocking(move || done.send(work()));
+        }
+        ended
+    }
+
     fn start(&self, store: &Store, loads: Vec<Load>, done: impl Send + Sync + 'static) {
         let (Some(pool), Some(store)) = (&self.pool, store.handle()) else { return };
         let threads = loads.len().min(self.threads_per_request);

@@ -131,6 +131,18 @@ fn a_miss_loads_the_data_of_the_waiting_entries() {
 }
 
 #[test]
+fn after_a_miss_each_committed_entry_is_loaded_before_its_run() {
+    let pair = Pair::filled().chilled(8 * MIB);
+    pair.apply(batch([call("APPEND k# a", 0)]));
+    // The elements of these lists lie in different blocks.
+    for (index, number) in (3..).zip((50..ELEMENTS).step_by(50)) {
+        let batch = batch([call("RPOP l#", number)]);
+        pair.embedded.announce(index, &batch);
+        assert_eq!(own_reads(|| pair.apply(batch)), 0, "{number}");
+    }
+}
+
+#[test]
 #[ignore = "make test-all: slow"]
 fn results_do_not_depend_on_what_is_cached() {
     const WRITES: [&str; 12] = [
