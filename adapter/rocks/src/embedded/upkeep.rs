@@ -1,5 +1,6 @@
 //! The thread that does a store's [chores](super::db::chores): it compacts ranges in which scans meet many tombstones or
-//! a burst of deletes has ended, packs collections that have become small, and moves the scores of older sorted sets into trees.
+//! a burst of deletes has ended, packs collections that have become small, moves the scores of older sorted sets into trees,
+//! and fills the [scan cache](super::db::scan_cache).
 //!
 //! A conversion commits one slice at a time between runs, and every slice leaves a valid set. So a crash loses nothing,
 //! and the next command on the set requests the rest.
@@ -62,6 +63,7 @@ impl Upkeep {
                 if began >= next_look {
                     reclaimer.start_after_deletions(host.store());
                     compact_bursts(&host.store());
+                    host.store().scan_cache.expire(began);
                     let ended = Instant::now();
                     next_look = ended + QUIET.max(throttle.pause_after(began, ended));
                 }
@@ -126,7 +128,7 @@ fn do_one(host: &impl Host) -> bool {
         }
         return true;
     }
-    let Some((family, range)) = chores.compaction() else { return false };
+    let Some((family, range)) = chores.compaction() else { return store.fill_scan_cache() };
     let began = Instant::now();
     compact(&store, family, &range);
     chores.compacted(began.elapsed());

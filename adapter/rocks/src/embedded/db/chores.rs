@@ -154,7 +154,7 @@ impl MaintenanceQueue {
         self.requests().conversions.remove(name);
     }
 
-    fn wake(&self) {
+    pub(super) fn wake(&self) {
         self.worker.get().into_iter().for_each(Thread::unpark);
     }
 

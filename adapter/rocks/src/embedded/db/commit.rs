@@ -115,7 +115,9 @@ impl Store {
         }
         let records = rows.iter().filter(|(family, ..)| *family == Family::Meta);
         let records = records.map(|(_, place, record)| (place.as_slice(), Some(record.as_slice())));
-        self.replace_records(false, records, || self.write(batch))
+        self.replace_records(false, records, || self.write(batch))?;
+        self.scan_cache.rewritten(rows);
+        Ok(())
     }
 
     /// Notes the earliest deadline that a run adds.

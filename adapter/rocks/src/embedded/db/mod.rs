@@ -17,7 +17,7 @@
 //! | [`record_cache`] | the write buffer and cache for records |
 //! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`effects`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
-//! | [`scan`] | finding and scanning rows through memory and RocksDB |
+//! | [`scan`], [`merge`] | finding and scanning rows through memory and RocksDB |
 //! | [`multi_get`] | look-ups of many rows in key order |
 //! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
 //! | [`chores`] | compactions and conversions that commands request |
@@ -40,6 +40,7 @@ mod geometry;
 mod info_log;
 pub(crate) mod key_range;
 pub(crate) mod locks;
+mod merge;
 pub(crate) mod multi_get;
 pub(crate) mod names;
 mod options;

@@ -1,7 +1,5 @@
 //! Look-ups and ordered scans of rows through the layers in memory and RocksDB.
 
-use std::cmp::Ordering;
-
 use adapter_api::blocking;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow};
@@ -12,9 +10,10 @@ use smallvec::SmallVec;
 use crate::embedded::cold::{Load, OnMiss};
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::disk;
-use crate::embedded::db::effects::{Effect, Effects, Rows};
+use crate::embedded::db::effects::Effects;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::row::{RowKey, compare};
+use crate::embedded::db::merge::Merge;
+use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::Layers;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
@@ -144,9 +143,7 @@ impl Store {
                 Some(self.cursor_with(options, None, family, range, direction)?)
             }
         };
-        let layers = layers.filter(|effects| !effects.is_empty());
-        let layers = layers.map(|effects| LayerCursor::new(effects.range(range), direction)).collect();
-        let mut merge = Merge { layers, stored, direction, visited: 0, skipped: 0 };
+        let mut merge = Merge::new(scan, layers, stored);
         let stopped_at = match merge.run(visit) {
             Err(Stop::Pending) if merge.stored.as_ref().is_some_and(Cursor::has_missed) => return Ok(None),
             stopped_at => stopped_at?,
@@ -168,85 +165,6 @@ impl Store {
 /// How many tombstones RocksDB's iterators have stepped over on this thread.
 fn tombstones_skipped() -> u64 {
     disk::thread_count(PerfMetric::InternalDeleteSkippedCount)
-}
-
-/// A position in one layer.
-struct LayerCursor<'a> {
-    rest: Rows<'a>,
-    current: Option<(&'a RowKey, &'a Effect)>,
-}
-
-impl<'a> LayerCursor<'a> {
-    fn new(rest: Rows<'a>, direction: Direction) -> Self {
-        let mut cursor = Self { rest, current: None };
-        cursor.advance(direction);
-        cursor
-    }
-
-    fn advance(&mut self, direction: Direction) {
-        self.current = match direction {
-            Direction::Forward => self.rest.next(),
-            Direction::Backward => self.rest.next_back(),
-        };
-    }
-}
-
-/// A merge of the layers and RocksDB, in which the newest effect on a key wins.
-struct Merge<'a> {
-    layers: SmallVec<[LayerCursor<'a>; 3]>,
-    stored: Option<Cursor<'a>>,
-    direction: Direction,
-    visited: u64,
-    /// Deletes in the layers that were stepped over.
-    skipped: u64,
-}
-
-impl Merge<'_> {
-    /// Returns the key at which the visitor stopped, if it did.
-    fn run(&mut self, visit: &mut Visitor<'_>) -> Outcome<Option<KeyBuf>> {
-        let direction = self.direction;
-        let order = |left: &[u8], right: &[u8]| match direction {
-            Direction::Forward => compare(left, right),
-            Direction::Backward => compare(right, left),
-        };
-        loop {
-            // Of equal keys, `min_by` returns the first: the newest.
-            let heads = self.layers.iter().filter_map(|layer| layer.current);
-            let above = heads.min_by(|one, other| order(one.0.bytes(), other.0.bytes()));
-            let below = self.stored.as_ref().and_then(Cursor::item);
-            if below.is_none()
-                && let Some(ended) = &self.stored
-            {
-                if ended.is_incomplete() {
-                    return Err(Stop::Pending);
-                }
-                self.stored = None;
-                continue;
-            }
-            let (first, key, value) = match (above, below) {
-                (None, None) => return Ok(None),
-                (None, Some((key, value))) => (Ordering::Greater, key, Some(value)),
-                (Some((key, effect)), None) => (Ordering::Less, key.bytes(), effect.value.as_deref()),
-                (Some((key, effect)), Some((other, value))) => match order(key.bytes(), other) {
-                    Ordering::Greater => (Ordering::Greater, other, Some(value)),
-                    first => (first, key.bytes(), effect.value.as_deref()),
-                },
-            };
-            match value {
-                Some(value) if visit(key, value)?.is_break() => return Ok(Some(KeyBuf::from_slice(key))),
-                Some(_) => self.visited += 1,
-                None => self.skipped += 1,
-            }
-            if let Some(cursor) = self.stored.as_mut().filter(|_| first.is_ge()) {
-                cursor.advance()?;
-            }
-            if let Some((passed, _)) = above.filter(|_| first.is_le()) {
-                let is_at =
-                    |layer: &&mut LayerCursor<'_>| layer.current.is_some_and(|(key, _)| key == passed);
-                self.layers.iter_mut().filter(is_at).for_each(|layer| layer.advance(direction));
-            }
-        }
-    }
 }
 
 #[cfg(test)]

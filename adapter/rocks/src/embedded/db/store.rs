@@ -513,7 +513,9 @@ impl Store {
             options.set_iterate_upper_bound(upper.as_slice());
         }
         // A full scan would evict the clients' working set from the block cache.
-        options.fill_cache(!matches!(family, Family::Meta | Family::State) || range.upper.is_some());
+        if matches!(family, Family::Meta | Family::State) && range.upper.is_none() {
+            options.fill_cache(false);
+        }
         let mut inner = match snapshot {
             Some(snapshot) => snapshot.raw_iterator_cf_opt(cf, options),
             None => self.db.raw_iterator_cf_opt(cf, options),

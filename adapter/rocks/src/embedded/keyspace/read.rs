@@ -14,14 +14,13 @@ use smallvec::SmallVec;
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{ranges_from, split_name};
-use crate::embedded::db::scan::Visitor;
 use crate::embedded::db::schema::{
     Family, Record, deadline_key, decode_score, meta_start, place_key, place_range, record_key,
     split_deadline_key, split_meta_key, split_record_key,
 };
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::spans::{Span, Spans};
-use crate::embedded::keyspace::typed::TypedKeyspace;
+use crate::embedded::keyspace::typed::{Access, TypedKeyspace};
 use crate::embedded::offload::remote::Part;
 
 impl<S: Reader> Keyspace for TypedKeyspace<S> {
@@ -175,7 +174,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         let Some(record) = self.record(key)? else { return Ok(None) };
         let value = match record.version {
             None => self.inline_value(key)?.into(),
-            Some(version) => self.read_chunks(key, version, 0, record.len)?.into(),
+            Some(version) => self.read_chunks(key, version, 0..record.len, Access::Whole)?.into(),
         };
         Ok(Some(value))
     }
@@ -193,7 +192,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
                 value.truncate(end as usize);
                 Ok(Bytes::from(value).slice(start as usize..))
             }
-            Some(version) => Ok(self.read_chunks(key, version, start, end)?.into()),
+            Some(version) => Ok(self.read_chunks(key, version, start..end, Access::Range)?.into()),
         }
     }
 
@@ -367,16 +366,9 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         visit: &mut RecordVisitor<'_>,
     ) -> Outcome<()> {
         let key = &*self.name(key)?;
-        let Some((record, version)) = self.content(key)? else { return Ok(()) };
+        let Some((_, version)) = self.content(key)? else { return Ok(()) };
         let range = KeyRange::new(record_key(version, from), record_key(version, to));
-        let stored = |visit: &mut Visitor<'_>| self.source.scan(Family::Elements, &range, direction, visit);
         let visit = &mut |place: &[u8], record: &[u8]| Ok(visit(split_record_key(place)?, record));
-        // Every search of a vector set scans the same range.
-        let is_repeated = record.kind == Kind::VectorSet && direction == Direction::Forward;
-        match self.source.cached_commits().filter(|_| is_repeated) {
-            Some(commits) => self.source.store().scan_cache.scan(&range, commits, stored, visit),
-            None => stored(visit),
-        }
-        .map(drop)
+        self.source.scan(Family::Elements, &range, direction, visit).map(drop)
     }
 }

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::multi_get::ValueVisitor;
 use crate::embedded::db::scan::Visitor;
-use crate::embedded::db::scan_cache::CommitCount;
 use crate::embedded::db::schema::{Family, KeyBuf, Record};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
@@ -45,11 +44,6 @@ pub(crate) trait Reader {
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Outcome<Flow>;
-
-    /// The commits that this source includes, if it may use the [scan cache](crate::embedded::db::scan_cache).
-    fn cached_commits(&self) -> Option<CommitCount> {
-        None
-    }
 
     /// The id under which a database's keys are stored.
     fn database_id(&self, database: u8) -> Outcome<u32>;

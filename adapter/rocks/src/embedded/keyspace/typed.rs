@@ -1,16 +1,17 @@
 //! Typed access to the records and values of any [`Reader`] (a run's overlay or a read view) at a fixed time.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::following::ReplayClock;
-use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point};
+use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point, gather};
 use bytes::Bytes;
 
 use crate::embedded::db::names::{Name, name_of, split_name};
 use crate::embedded::db::schema::{
-    self, Family, Record, meta_key, place_range, split_place_key, version_range,
+    self, Family, Record, meta_key, place_key, place_range, split_place_key, version_range,
 };
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::reader::Reader;
@@ -20,6 +21,16 @@ use crate::embedded::offload::value_ref::{Value, ValuePointer};
 
 /// The maximum number of expired keys that one command reports. A scan of a large keyspace can find many.
 const MAX_EXPIRED: usize = 1024;
+/// A range in up to this many chunks is read through the row cache. A HyperLogLog has two.
+pub(crate) const MAX_CHUNK_LOOKUPS: u64 = 2;
+
+/// How a command reads a string.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Whole,
+    /// As bitmaps and HyperLogLogs are read, often in the same place again.
+    Range,
+}
 
 /// Stored bytes, read as typed values at a point in time.
 pub(crate) struct TypedKeyspace<S> {
@@ -335,13 +346,19 @@ impl<S: Reader> TypedKeyspace<S> {
     }
 
     /// Bytes `start..end` of a long string, within its length.
-    pub(super) fn read_chunks(&self, key: &[u8], version: u64, start: u64, end: u64) -> Outcome<Vec<u8>> {
+    pub(super) fn read_chunks(
+        &self,
+        key: &[u8],
+        version: u64,
+        bytes: Range<u64>,
+        access: Access,
+    ) -> Outcome<Vec<u8>> {
+        let Range { start, end } = bytes;
         self.source.check_bytes(end.saturating_sub(start))?;
         let mut out = vec![0; end.saturating_sub(start) as usize];
-        let range = place_range(version, &(start / schema::CHUNK..end.div_ceil(schema::CHUNK)));
+        let numbers = start / schema::CHUNK..end.div_ceil(schema::CHUNK);
         let mut values = self.values(key);
-        let _ = self.source.scan(Family::Chunks, &range, Direction::Forward, &mut |place, stored| {
-            let number = split_place_key(place)?;
+        let mut offer = |number: u64, stored: &[u8]| {
             let copy = |chunk: &[u8], _| {
                 let at = number * schema::CHUNK;
                 let (from, to) = (start.max(at), end.min(at + chunk.len() as u64));
@@ -352,7 +369,21 @@ impl<S: Reader> TypedKeyspace<S> {
                 Ok(Flow::Continue(()))
             };
             values.offer(stored, || Ok(Part::Piece(version, number)), copy)
-        })?;
+        };
+        if access == Access::Range && numbers.end <= numbers.start + MAX_CHUNK_LOOKUPS {
+            let found = gather(numbers.map(|number| {
+                self.source.get(Family::Chunks, &place_key(version, number), |stored| offer(number, stored))
+            }))?;
+            found.into_iter().flatten().try_for_each(|offered| offered.map(drop))?;
+        } else {
+            let visit = &mut |place: &[u8], stored: &[u8]| offer(split_place_key(place)?, stored);
+            let _ = self.source.scan(
+                Family::Chunks,
+                &place_range(version, &numbers),
+                Direction::Forward,
+                visit,
+            )?;
+        }
         values.finish().map(|()| out)
     }
 }

@@ -287,7 +287,10 @@ impl<'s> StoreReader<'s> {
     fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         let below =
             if self.pace == ViewBudget::Brief { ScanBase::StoredBriefly } else { ScanBase::Stored(None) };
-        self.store.scan_newest(scan, layers.of(scan.family), below, self.on_miss, &mut |key, value| {
+        let uncached = |visit: &mut Visitor<'_>| {
+            self.store.scan_newest(scan, layers.of(scan.family), below, self.on_miss, visit)
+        };
+        self.store.scan_cached(scan, CommitCount::NEWEST, None, uncached, &mut |key, value| {
             // The bytes of chunks are counted before they are read.
             let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
             self.spend(1 + bytes as u64 / BYTES)?;
@@ -391,21 +394,12 @@ impl Reader for StoreReader<'_> {
             }
             (Isolation::Detached(_), Family::Deadlines) => Err(Stop::Pending),
             (Isolation::Detached(detached), _) => {
-                let Detached { snapshot, copy, .. } = &**detached;
-                self.store.scan(
-                    &scan,
-                    [&copy[family as usize]].into_iter(),
-                    ScanBase::Stored(Some(snapshot)),
-                    visit,
-                )
+                let Detached { snapshot, copy, commits, .. } = &**detached;
+                let (layer, below) =
+                    (std::iter::once(&copy[family as usize]), ScanBase::Stored(Some(snapshot)));
+                let uncached = |visit: &mut Visitor<'_>| self.store.scan(&scan, layer, below, visit);
+                self.store.scan_cached(&scan, *commits, None, uncached, visit)
             }
-        }
-    }
-
-    fn cached_commits(&self) -> Option<CommitCount> {
-        match &self.isolation {
-            Isolation::Detached(detached) => Some(detached.commits),
-            _ => None,
         }
     }
 

@@ -120,6 +120,7 @@ fn a_spliced_list_matches_its_model_and_leaves_no_row() {
             Ok(())
         });
         most_spans = most_spans.max(span_count(&store));
+        store.copy_all_scanned();
         match round % 6 {
             1 => store.seal_records().unwrap(),
             3 => {

@@ -248,7 +248,9 @@ fn dump_key(keyspace: &dyn Keyspace, key: &[u8], out: &mut Vec<String>) {
         Kind::String => {
             let value = keyspace.string(key).unwrap().unwrap();
             let _ = note(format!("{} {:x}", value.len(), xxhash_rust::xxh3::xxh3_64(&value)));
-            for (start, len) in [(0, 3), (8190, 10), (100_000, 7), (20, u64::MAX - 10)] {
+            for (start, len) in
+                [(0, 3), (8190, 10), (8192, 16_384), (8191, 16_384), (100_000, 7), (20, u64::MAX - 10)]
+            {
                 let piece = keyspace.string_range(key, start, len).unwrap();
                 let _ = note(format!("{} {:x}", piece.len(), xxhash_rust::xxh3::xxh3_64(&piece)));
             }
@@ -306,6 +308,7 @@ fn commit(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     let now_ms = txn.now_ms;
     assert_eq!(dump(&txn), dump(memory));
     txn.commit(position(now_ms)).unwrap();
+    store.copy_all_scanned();
     assert_eq!(dump(&View::fixed(store, now_ms)), dump(memory));
     assert_eq!(store.state().applied.position, position(now_ms));
 }
@@ -314,6 +317,7 @@ fn commit(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
 fn buffer(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     let now_ms = txn.now_ms;
     txn.commit(position(now_ms)).unwrap();
+    store.copy_all_scanned();
     let of_key = |keyspace: &dyn Keyspace, key: &[u8]| {
         let mut out = vec![said(keyspace.meta(key))];
         if keyspace.meta(key).unwrap().is_some() {

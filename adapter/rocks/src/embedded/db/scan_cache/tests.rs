@@ -5,117 +5,248 @@
 use adapter_api::keyspace::{Direction, Keyspace, KeyspaceMut, Kind};
 use adapter_commands::command::random::SeededRng;
 
+use super::accounts::{MAX_CHANGED_BYTES, MAX_NEW_ACCOUNTS, MIN_PRICE, PERIOD, SEEK, WRITE};
+use super::fill::{BYTES_PER_ROW, MAX_BUFFERED_BYTES, Source};
+use super::rows::ROW_OVERHEAD;
 use super::*;
-use crate::embedded::db::schema::{KeyBuf, version_range};
-use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::view::View;
-use crate::embedded::tests::{around, commit, effects, new_store};
+use crate::embedded::db::commit::Commit;
+use crate::embedded::db::effects::Effect;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::schema::{KeyBuf, place_key, record_key, version_range, version_start};
+use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::tests::{around, commit, new_store};
 
-const CAPACITY: usize = 8 << 20;
+const FAMILY: Family = Family::Fields;
+/// Half of the tests' block cache.
+const ROOM: usize = 4 << 20;
+/// The memory of a copied row beyond its value.
+const EMPTY_ROW: usize = ROW_OVERHEAD + 16;
+const WEALTH: u64 = 1 << 30;
 
-fn new_cache() -> ScanCache {
-    ScanCache::new(Cache::new_lru_cache(CAPACITY), CAPACITY)
+impl Store {
+    /// Copies every part that has been scanned, if it fits.
+    pub(crate) fn copy_all_scanned(&self) {
+        let parts = self.scan_cache.lock().parts();
+        for part in parts {
+            self.scan_cache.lock().earn(part, WEALTH);
+        }
+        while self.fill_scan_cache() {}
+    }
 }
 
-/// Scans the rows of a version, which are one row of `bytes`. Returns whether the cache has served them.
-fn is_served(cache: &ScanCache, version: u64, bytes: usize, flow: Flow) -> bool {
-    let mut is_served = true;
-    let stored = |visit: &mut Visitor<'_>| {
-        is_served = false;
-        visit(b"", &vec![0; bytes - ROW_HEAD])
+fn part(version: u64) -> Part {
+    Part { family: FAMILY, version, section: None }
+}
+
+fn effect(len: usize) -> Effect {
+    Effect { value: Some(vec![0; len].into()), is_new: false, mark: 0 }
+}
+
+fn changes(store: &Store, version: u64, count: u64, len: usize) -> Commit {
+    let mut effects = AllEffects::default();
+    for place in 0..count {
+        effects[FAMILY as usize].insert(RowKey::of(&place_key(version, place)), effect(len));
+    }
+    Commit { is_cleared: false, ranges: Vec::new(), effects, dirty: Default::default(), state: store.state() }
+}
+
+/// Writes `count` rows with values of `len` bytes to RocksDB.
+fn write(store: &Store, version: u64, count: u64, len: usize) {
+    store.commit(changes(store, version, count, len), false).unwrap();
+}
+
+/// The length of a value whose effect has this size.
+fn len_of_effect(bytes: usize) -> usize {
+    bytes + 100 - effect(100).size(&[0; 16])
+}
+
+/// Gives a part this much credit, and serves the requests. Returns whether it has a copy.
+fn earn(store: &Store, version: u64, credit: u64) -> bool {
+    store.scan_cache.lock().earn(part(version), credit - SEEK);
+    while store.fill_scan_cache() {}
+    has_copy(store, version)
+}
+
+fn has_copy(store: &Store, version: u64) -> bool {
+    store.scan_cache.lock().find(part(version), CommitCount::NEWEST).is_some()
+}
+
+#[test]
+fn a_range_belongs_to_the_smallest_part_that_contains_it() {
+    let section = |family, from: &[u8], to: KeyBuf| {
+        Part::containing(family, &KeyRange::new(record_key(7, from), to)).map(|part| part.section)
     };
+    assert_eq!(section(Family::Elements, &[2, 9], record_key(7, &[3])), Some(Some(2)));
+    assert_eq!(section(Family::Elements, &[2, 9], record_key(7, &[3, 0])), Some(None));
+    assert_eq!(section(Family::Elements, &[], record_key(7, &[0, 1])), Some(None));
+    assert_eq!(section(Family::Elements, &[255], version_start(8)), Some(Some(255)));
+    assert_eq!(section(Family::Elements, &[255], record_key(8, &[0])), None);
+    assert_eq!(section(Family::Elements, &[2], record_key(7, &[2])), None);
+    assert_eq!(section(Family::Members, &[2], record_key(7, &[3])), Some(None));
+    assert_eq!(section(Family::Chunks, &[2], record_key(7, &[3])), None);
+}
+
+#[test]
+fn a_part_is_copied_once_its_scans_pay_for_that() {
+    let ((_dir, store), mut versions) = (new_store(), 0..);
+    for (count, len, price) in [(1, 0, MIN_PRICE), (5000, 0, 5000), (2500, BYTES_PER_ROW, 5000)] {
+        for credit in around(price) {
+            let version = versions.next().unwrap();
+            store.scan_cache.lock().clear();
+            write(&store, version, count, len);
+            assert_eq!(earn(&store, version, credit), credit >= price, "{count} rows, {credit}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_attempt_doubles_the_price_and_a_write_takes_credit() {
+    let (_dir, store) = new_store();
+    write(&store, 0, MIN_PRICE + 1, 0);
+    assert!(!earn(&store, 0, MIN_PRICE));
+    write(&store, 0, 1, 0);
+    assert!(!earn(&store, 0, MIN_PRICE + WRITE - SEEK - 1));
+    assert!(!earn(&store, 0, SEEK));
+    assert!(earn(&store, 0, SEEK));
+}
+
+#[test]
+fn copies_take_at_most_half_of_the_block_cache() {
+    let (_dir, store) = new_store();
+    let largest = ROOM - MAX_CHANGED_BYTES;
+    for bytes in around(largest) {
+        store.scan_cache.lock().clear();
+        write(&store, 0, 1, bytes - EMPTY_ROW);
+        assert_eq!(earn(&store, 0, WEALTH), bytes <= largest);
+        assert_eq!(store.scan_cache.lock().room(), largest.checked_sub(bytes).unwrap_or(ROOM));
+    }
+}
+
+#[test]
+fn a_copy_stays_while_it_earns_its_price_in_each_period() {
+    let ((_dir, store), mut now) = (new_store(), Instant::now());
+    write(&store, 0, 1, 0);
+    assert!(earn(&store, 0, WEALTH));
+    for (credit, stays) in [(SEEK, true), (MIN_PRICE, true), (MIN_PRICE - 1, false)] {
+        store.scan_cache.expire(now + PERIOD / 2);
+        assert!(earn(&store, 0, credit));
+        now += PERIOD;
+        store.scan_cache.expire(now);
+        assert_eq!(has_copy(&store, 0), stays);
+    }
+    assert_eq!(store.scan_cache.lock().room(), ROOM);
+}
+
+#[test]
+fn a_copy_is_dropped_beyond_the_limit_on_changes() {
+    let (_dir, store) = new_store();
+    for (size, limit) in [(1000, 1000), (2 * MAX_CHANGED_BYTES, MAX_CHANGED_BYTES)] {
+        for bytes in around(limit) {
+            store.scan_cache.lock().clear();
+            write(&store, 0, 1, size - EMPTY_ROW);
+            assert!(earn(&store, 0, WEALTH));
+            // A row counts once.
+            (0..2).for_each(|_| write(&store, 0, 1, len_of_effect(bytes)));
+            assert_eq!(has_copy(&store, 0), bytes <= limit);
+        }
+    }
+}
+
+#[test]
+fn a_part_is_not_copied_while_much_of_it_or_a_range_deletion_is_buffered() {
+    let (_dir, store) = new_store();
+    for (version, bytes) in (0..).zip(around(MAX_BUFFERED_BYTES)) {
+        store.lock_and_drain().unwrap();
+        store.scan_cache.lock().clear();
+        store.buffer(changes(&store, version, 1, len_of_effect(bytes))).unwrap();
+        assert_eq!(earn(&store, version, WEALTH), bytes <= MAX_BUFFERED_BYTES);
+    }
+    write(&store, 9, 2, 0);
+    let ranges = vec![(FAMILY, place_key(9, 0), place_key(9, 1))];
+    store.buffer(Commit { ranges, ..changes(&store, 9, 0, 0) }).unwrap();
+    assert!(!earn(&store, 9, WEALTH));
+    store.lock_and_drain().unwrap();
+    assert!(earn(&store, 9, WEALTH));
+}
+
+#[test]
+fn scans_of_many_keys_leave_a_bounded_number_of_accounts() {
+    for (rows, most) in [(0, MAX_NEW_ACCOUNTS), (MIN_PRICE, 2 * MAX_NEW_ACCOUNTS)] {
+        let (_dir, store) = new_store();
+        assert!(earn(&store, 0, WEALTH));
+        let mut accounts = store.scan_cache.lock();
+        let counts = (1..4 * MAX_NEW_ACCOUNTS as u64).map(|version| {
+            accounts.earn(part(version), rows);
+            accounts.parts().len() - 1
+        });
+        assert!((MAX_NEW_ACCOUNTS..=most).contains(&counts.max().unwrap()));
+        assert!(accounts.find(part(0), CommitCount::NEWEST).is_some());
+    }
+}
+
+#[test]
+fn a_range_deletion_drops_the_copies_of_its_versions() {
+    let (_dir, store) = new_store();
+    let left_after = |is_cleared, ranges: &[RangeDeletion]| {
+        (0..3).for_each(|version| assert!(earn(&store, version, WEALTH)));
+        store.scan_cache.add(is_cleared, ranges, &AllEffects::default());
+        [0, 1, 2].map(|version| has_copy(&store, version))
+    };
+    let versions = |family, from, to| (family, version_start(from), version_start(to));
     assert_eq!(
-        cache.scan(&version_range(version), cache.commits(), stored, &mut |_, _| Ok(flow)).unwrap(),
-        flow
+        left_after(false, &[versions(FAMILY, 1, 2), versions(Family::Members, 0, 9)]),
+        [true, false, true]
     );
-    is_served
-}
-
-fn three_scans(cache: &ScanCache, version: u64, bytes: usize) -> [bool; 3] {
-    [(); 3].map(|()| is_served(cache, version, bytes, Flow::Continue(())))
+    assert_eq!(left_after(false, &[versions(FAMILY, 1, 3)]), [false; 3]);
+    assert_eq!(left_after(true, &[]), [false; 3]);
 }
 
 #[test]
-fn the_third_scan_is_served_between_the_size_limits() {
-    let largest = CAPACITY / 2 - MAX_CHANGED_BYTES;
-    for bytes in [MIN_BYTES, largest].into_iter().flat_map(around) {
-        assert_eq!(
-            three_scans(&new_cache(), 0, bytes),
-            [false, false, (MIN_BYTES..=largest).contains(&bytes)]
-        );
-    }
+fn a_rewritten_row_replaces_its_copy() {
+    let (_dir, store) = new_store();
+    write(&store, 0, 1, 1000);
+    assert!(earn(&store, 0, WEALTH));
+    store.rewrite(&store.lock_commits(), &[(FAMILY, place_key(0, 0).to_vec(), b"new".to_vec())]).unwrap();
+    let (scan, mut values) =
+        (Scan { family: FAMILY, range: &version_range(0), direction: Direction::Forward }, Vec::new());
+    let visit: &mut Visitor<'_> = &mut |_, value| {
+        values.push(value.to_vec());
+        Ok(Flow::Continue(()))
+    };
+    let flow = store.scan_cached(&scan, CommitCount::NEWEST, None, |_| Ok(Flow::Break(())), visit);
+    assert_eq!((flow.unwrap(), values), (Flow::Continue(()), vec![b"new".to_vec()]));
 }
 
-#[test]
-fn an_interrupted_scan_neither_registers_nor_copies() {
-    let (cache, flows) = (new_cache(), [Flow::Break(()), Flow::Continue(())].repeat(3));
-    let served: Vec<_> = flows.into_iter().map(|flow| is_served(&cache, 0, MIN_BYTES, flow)).collect();
-    assert_eq!(served, [false, false, false, false, true, true]);
-}
-
-#[test]
-fn only_an_idle_entry_makes_room() {
-    let margin = Duration::from_secs(10);
-    for (idle, is_dropped) in [(MAX_IDLE - margin, false), (MAX_IDLE, true)] {
-        let cache = new_cache();
-        assert!(three_scans(&cache, 0, CAPACITY / 4)[2]);
-        cache.lock().entries[0].used_at -= idle;
-        assert_eq!(three_scans(&cache, 1, CAPACITY / 4)[2], is_dropped);
-        assert_eq!(cache.lock().reserved(), CAPACITY / 4 + MAX_CHANGED_BYTES);
-    }
-}
-
-#[test]
-fn an_entry_is_dropped_beyond_the_limit_on_changes() {
-    let change = |len| effects(FAMILY, 1, Some(len));
-    let overhead = change(100)[FAMILY as usize].unordered().next().unwrap().1.size(&[0; 8]) - 100;
-    for bytes in around(MAX_CHANGED_BYTES) {
-        let cache = new_cache();
-        three_scans(&cache, 0, MIN_BYTES);
-        cache.add(false, &[], &change(bytes - overhead));
-        assert_eq!(is_served(&cache, 0, MIN_BYTES, Flow::Continue(())), bytes <= MAX_CHANGED_BYTES);
-    }
-}
-
-#[test]
-fn a_range_deletion_drops_exactly_the_entries_that_it_overlaps() {
-    let cache = new_cache();
-    (0..3).for_each(|version| assert!(three_scans(&cache, version, MIN_BYTES)[2]));
-    let KeyRange { lower, upper } = version_range(1);
-    let elsewhere = (Family::Fields, KeyBuf::new(), version_range(9).lower);
-    cache.add(false, &[(FAMILY, lower, upper.unwrap()), elsewhere], &AllEffects::default());
-    assert_eq!([0, 1, 2].map(|version| three_scans(&cache, version, MIN_BYTES)[0]), [true, false, true]);
-    cache.add(true, &[], &AllEffects::default());
-    assert_eq!(cache.lock().reserved(), 0);
-}
-
-fn records(view: &View<'_>) -> Vec<(Vec<u8>, Vec<u8>)> {
+/// A section, a part of it in reverse, and all sections.
+fn records(keyspace: &dyn Keyspace) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut records = Vec::new();
     let mut add = |name: &[u8], record: &[u8]| {
         records.push((name.to_vec(), record.to_vec()));
         Flow::Continue(())
     };
-    view.stream_visit(b"k", &[2], &[3], Direction::Forward, &mut add).unwrap();
+    keyspace.stream_visit(b"k", &[2], &[3], Direction::Forward, &mut add).unwrap();
+    keyspace.stream_visit(b"k", &[2, 15], &[2, 150], Direction::Backward, &mut add).unwrap();
+    keyspace.stream_visit(b"k", &[], &[9], Direction::Forward, &mut add).unwrap();
     records
 }
 
-/// Only this kind of view uses the cache.
-fn detached(store: &Store) -> View<'_> {
-    View::detached(store, 0, 0, &[b"k"]).unwrap().unwrap()
-}
-
 #[test]
-fn old_and_new_views_see_their_own_rows_through_random_commits() {
+fn runs_and_views_see_their_own_rows_through_random_commits() {
     let ((_dir, mut store), mut random, mut served) = (new_store(), SeededRng::new(1), 0);
     // Larger runs bypass the buffer.
-    store.seal_rows_at = 16 << 10;
-    let mut old = None;
-    for step in 0..400_u32 {
+    store.seal_rows_at = 2 << 10;
+    let (mut old, mut copying) = (None, None);
+    for step in 0..300_u32 {
+        let mut in_run = Vec::new();
         commit(&store, |txn| {
             match step % 100 {
                 0 if step == 200 => txn.clear()?,
                 0 => drop(txn.remove(b"k")?),
-                50 => txn.stream_remove_range(b"k", &[2, 10], &[2, 20], 10)?,
+                // Few rows are deleted one by one.
+                count @ (30 | 60) => {
+                    txn.stream_remove_range(b"k", &[2, 10], &[2, 20], (10 * count).into())?
+                }
                 _ => {}
             }
             txn.records_save(b"k", Kind::VectorSet, 1)?;
@@ -123,18 +254,29 @@ fn old_and_new_views_see_their_own_rows_through_random_commits() {
                 let name = [1 + random.below(3) as u8, random.below(200) as u8];
                 match random.below(4) {
                     0 => txn.stream_remove(b"k", &name)?,
-                    _ => txn.stream_put(b"k", &name, &step.to_le_bytes().repeat(1500))?,
+                    _ => txn.stream_put(b"k", &name, &step.to_le_bytes().repeat(100))?,
                 }
             }
+            in_run = records(txn);
             Ok(())
         });
-        let (new, expected) = (detached(&store), records(&View::fixed(&store, 0)));
-        served += u32::from(store.scan_cache.lock().entries.iter().any(|entry| entry.copy.get().is_some()));
-        let views = old.take().into_iter().chain([(new, expected)]);
-        for (view, expected) in views {
+        // Commits happen while a copy is made.
+        match copying.take() {
+            Some(source) if step % 3 == 0 => Source::finish(source),
+            unfinished => copying = unfinished.or_else(|| Source::begin(&store)),
+        }
+        let new = View::detached(&store, 0, 0, &[b"k"]).unwrap().unwrap();
+        let pinned = records(&View::short(&store, 0, ViewBudget::Unhurried));
+        // This view uses no copy.
+        let expected = records(&View::fixed(&store, 0));
+        assert!(in_run == expected && pinned == expected, "step {step}");
+        for (view, expected) in old.take().into_iter().chain([(new, expected)]) {
             assert!(records(&view) == expected, "step {step}");
             old = Some((view, expected));
         }
+        let mut accounts = store.scan_cache.lock();
+        let copies = accounts.parts().into_iter().filter_map(|part| accounts.find(part, CommitCount::NEWEST));
+        served += copies.filter(|(_, changes)| !changes.is_empty()).count();
     }
-    assert!(served > 200, "only {served} steps had a copy");
+    assert!(served > 300, "only {served} copies had changes");
 }

@@ -4,11 +4,12 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::following::Following;
 use adapter_api::keyspace::{Direction, Flow};
 
-use super::Overlay;
+use super::{Overlay, Spill};
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::multi_get::ValueVisitor;
 use crate::embedded::db::rows::RangeDeletion;
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
+use crate::embedded::db::scan_cache::CommitCount;
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
@@ -47,16 +48,28 @@ impl Overlay<'_> {
     }
 
     fn scan_part(&self, scan: &Scan<'_>, is_hole: bool, visit: &mut Visitor<'_>) -> Outcome<Flow> {
-        let pending = std::iter::once(&self.pending[scan.family as usize]);
+        let pending = &self.pending[scan.family as usize];
         if is_hole || self.nothing_below(scan.family, &scan.range.lower) {
-            return self.store.scan(scan, pending, ScanBase::Nothing, visit);
+            return self.store.scan(scan, std::iter::once(pending), ScanBase::Nothing, visit);
         }
         let snapshot = match &self.speculation {
             Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
             None => self.dry_run,
         };
-        let layers = pending.chain(self.layers.of(scan.family));
-        self.store.scan_newest(scan, layers, ScanBase::Stored(snapshot), self.on_miss, visit)
+        let layers = std::iter::once(pending).chain(self.layers.of(scan.family));
+        let uncached = |visit: &mut Visitor<'_>| {
+            self.store.scan_newest(scan, layers, ScanBase::Stored(snapshot), self.on_miss, visit)
+        };
+        // The scan cache follows commits, and so misses what is spilled.
+        let is_committed = self.speculation.is_none()
+            && self.dry_run.is_none()
+            && self.spill == Spill::NewVersions
+            && scan.family.version_of(&scan.range.lower).is_some_and(|version| version < self.new_from);
+        if is_committed {
+            self.store.scan_cached(scan, CommitCount::NEWEST, Some(pending), uncached, visit)
+        } else {
+            uncached(visit)
+        }
     }
 }
 
