@@ -3,6 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind};
+use bytes::Bytes;
 
 use super::chunks;
 use crate::command::arg::{int, is, meta_of};
@@ -10,6 +11,8 @@ use crate::command::string::range::clip;
 use crate::command::{Call, recent, text};
 
 const BIT_ARGUMENT: Stop = Stop::text("ERR The bit argument must be 1 or 0.");
+/// A search often ends at once, so it reads only this much at first.
+pub(super) const FIRST_SEARCHED_BYTES: u64 = 1024;
 
 /// Parses the optional `BYTE` or `BIT` unit. Returns true for `BIT`.
 fn counts_bits(unit: Option<&&[u8]>) -> Outcome<bool> {
@@ -65,7 +68,7 @@ pub(super) fn bitcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
     };
     let Some((first, end)) = bits else { return Ok(Reply::Integer(0)) };
     let mut count = 0;
-    chunks::visit(keyspace, call.key(), first / 8, end.div_ceil(8), &mut |at, piece| {
+    let _ = chunks::visit(keyspace, call.key(), first / 8, end.div_ceil(8), &mut |at, piece| {
         count += ones(piece);
         // Only the outer bytes of the range can lie partly outside.
         for edge in
@@ -135,9 +138,9 @@ fn clip_each(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
 fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64) -> Outcome<Option<u64>> {
     let mut found = None;
     let uninteresting = if wanted { 0x00 } else { 0xff };
-    chunks::visit(keyspace, key, first / 8, end.div_ceil(8), &mut |at, piece| {
+    let mut search = |at: u64, piece: &Bytes| {
         let mut rest = &piece[..];
-        while let Some(index) = rest.iter().position(|byte| *byte != uninteresting) {
+        while let Some(index) = first_other(rest, uninteresting) {
             let byte_at = at + (piece.len() - rest.len() + index) as u64;
             let hits = (rest[index] ^ uninteresting) & mask(byte_at, first, end);
             if hits != 0 {
@@ -147,8 +150,19 @@ fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64)
             rest = &rest[index + 1..];
         }
         Flow::Continue(())
-    })?;
+    };
+    let (start, stop) = (first / 8, end.div_ceil(8));
+    let middle = stop.min(start + FIRST_SEARCHED_BYTES);
+    if chunks::visit(keyspace, key, start, middle, &mut search)?.is_continue() {
+        let _ = chunks::visit(keyspace, key, middle, stop, &mut search)?;
+    }
     Ok(found)
+}
+
+/// The index of the first byte that differs from `byte`.
+fn first_other(bytes: &[u8], byte: u8) -> Option<usize> {
+    let skipped = 32 * bytes.as_chunks::<32>().0.iter().take_while(|block| **block == [byte; 32]).count();
+    bytes[skipped..].iter().position(|other| *other != byte).map(|index| skipped + index)
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
             _ if index > 0 && operation.singles_out_first() => Operation::Or,
             _ => operation,
         };
-        chunks::visit(&*keyspace, key, 0, len, &mut |at, piece| {
+        let _ = chunks::visit(&*keyspace, key, 0, len, &mut |at, piece| {
             let at = at as usize;
             step.apply(&mut result[at..], seen.get_mut(at..).unwrap_or_default(), piece);
             Flow::Continue(())

@@ -91,6 +91,19 @@ fn bit_ranges_across_chunks_match_a_naive_scan() {
 }
 
 #[test]
+fn a_search_finds_a_bit_around_its_blocks_and_its_first_read() {
+    let (mut keyspace, first) = (MemoryKeyspace::new(0), super::count::FIRST_SEARCHED_BYTES as usize);
+    for at in [0, 31, 32, 33, first - 1, first, first + 1, first + 39] {
+        for (wanted, others) in [(1, 0), (0, 0xff)] {
+            let mut value = vec![others; first + 40];
+            value[at] ^= 0x10;
+            keyspace.string_put(b"k", &value, None).unwrap();
+            assert_eq!(call(&mut keyspace, &format!("BITPOS k {wanted}")), Reply::Integer(8 * at as i64 + 3));
+        }
+    }
+}
+
+#[test]
 fn strings_are_combined_and_shorter_ones_count_as_followed_by_zeros() {
     let mut keyspace = keyspace();
     for (line, len, result) in [

@@ -49,10 +49,11 @@ pub(super) fn pfmerge(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let old = sketches.first().and_then(Option::as_ref);
     let mut sketch = old.map_or_else(Sketch::new, |old| old.sketch.clone());
     if sketches.iter().flatten().any(|stored| stored.sketch.is_dense()) {
-        sketch.make_dense()?;
-    }
-    for (register, value) in registers.into_iter().enumerate().filter(|(_, value)| *value > 0) {
-        sketch.raise(register, value)?;
+        sketch.set_dense(&registers);
+    } else {
+        for (register, value) in registers.into_iter().enumerate().filter(|(_, value)| *value > 0) {
+            sketch.raise(register, value)?;
+        }
     }
     sketch.invalidate_count();
     stored::write(keyspace, call.key(), old, &sketch)?;

@@ -1,6 +1,7 @@
 //! The dense encoding: six bits per register, packed from the least significant bit of the first byte.
 
 use super::REGISTERS;
+use super::sketch::Registers;
 
 /// Bits of a register.
 const BITS: usize = 6;
@@ -9,12 +10,24 @@ const MAX_VALUE: u8 = (1 << BITS) - 1;
 /// Bytes of all registers.
 pub(super) const SIZE: usize = REGISTERS * BITS / 8;
 
-/// The registers in their order. Three bytes hold four.
-pub(super) fn registers(body: &[u8]) -> impl Iterator<Item = u8> + '_ {
-    body.as_chunks::<3>().0.iter().flat_map(|[one, two, three]| {
-        let bits = u32::from_le_bytes([*one, *two, *three, 0]);
-        [0, 1, 2, 3].map(|place| (bits >> (place * BITS)) as u8 & MAX_VALUE)
-    })
+/// Raises each of `registers` to its value in `body`. Three bytes hold four.
+pub(super) fn merge_into(body: &[u8], registers: &mut Registers) {
+    for (four, [one, two, three]) in registers.as_chunks_mut::<4>().0.iter_mut().zip(body.as_chunks::<3>().0)
+    {
+        let values = [*one, one >> 6 | two << 2, two >> 4 | three << 4, three >> 2];
+        *four = std::array::from_fn(|place| four[place].max(values[place] & MAX_VALUE));
+    }
+}
+
+/// The body with these registers.
+pub(super) fn pack(registers: &Registers) -> Vec<u8> {
+    let mut body = vec![0; SIZE];
+    for (bytes, [one, two, three, four]) in
+        body.as_chunks_mut::<3>().0.iter_mut().zip(registers.as_chunks().0)
+    {
+        *bytes = [one | two << 6, two >> 2 | three << 4, three >> 4 | four << 2];
+    }
+    body
 }
 
 /// Raises a register to `value`, and returns whether it changed. `body` has [`SIZE`] bytes.

@@ -118,16 +118,16 @@ impl Sketch {
 
     /// Converts to the dense encoding, keeping the cached cardinality.
     pub(super) fn make_dense(&mut self) -> Outcome<()> {
-        if self.is_dense() {
-            return Ok(());
+        if !self.is_dense() {
+            self.set_dense(&self.registers()?);
         }
-        let registers = self.registers()?;
-        self.body = vec![0; dense::SIZE];
-        for (register, value) in registers.into_iter().enumerate().filter(|(_, value)| *value > 0) {
-            dense::raise(&mut self.body, register, value);
-        }
-        self.header[ENCODING_OFFSET] = DENSE;
         Ok(())
+    }
+
+    /// Replaces all registers, in the dense encoding.
+    pub(super) fn set_dense(&mut self, registers: &Registers) {
+        self.body = dense::pack(registers);
+        self.header[ENCODING_OFFSET] = DENSE;
     }
 
     /// Decodes all registers.
@@ -140,9 +140,7 @@ impl Sketch {
     /// Merges this sketch into `registers` by taking the maximum of each.
     pub(super) fn merge_into(&self, registers: &mut Registers) -> Outcome<()> {
         if self.is_dense() {
-            for (register, value) in registers.iter_mut().zip(dense::registers(&self.body)) {
-                *register = value.max(*register);
-            }
+            dense::merge_into(&self.body, registers);
             return Ok(());
         }
         let mut rest = &mut registers[..];

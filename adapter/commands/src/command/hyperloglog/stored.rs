@@ -36,7 +36,10 @@ pub(super) fn write(
     };
     // Write only the changed range: an element typically changes two bytes of 12 KB.
     let differs = |(old, new): (&u8, &u8)| old != new;
-    let Some(first) = old.value.iter().zip(&value).position(differs) else { return Ok(()) };
+    if old.value == value {
+        return Ok(());
+    }
+    let first = old.value.iter().zip(&value).position(differs).unwrap_or(0);
     let last = old.value.iter().zip(&value).rposition(differs).unwrap_or(first);
     keyspace.string_write(key, first as u64, &value[first..=last])
 }

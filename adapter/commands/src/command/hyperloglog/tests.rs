@@ -92,6 +92,19 @@ fn a_corrupt_sketch_returns_invalidobj() {
     }
 }
 
+#[test]
+fn packing_equals_raising_each_register() {
+    let registers = std::array::from_fn(|register| (register * 7 % 67 % 64) as u8);
+    let mut body = vec![0; dense::SIZE];
+    for (register, value) in registers.into_iter().enumerate() {
+        dense::raise(&mut body, register, value);
+    }
+    assert_eq!(dense::pack(&registers), body);
+    let mut merged = registers.map(|_| 20);
+    dense::merge_into(&body, &mut merged);
+    assert_eq!(merged, registers.map(|value| value.max(20)));
+}
+
 proptest! {
     #[test]
     fn arbitrary_bytes_after_the_header_never_panic(

@@ -9,6 +9,7 @@ use adapter_api::keyspace::order::INTSET_ENTRIES;
 use adapter_api::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, Order, gather};
 use bytes::Bytes;
 
+use super::join::Other;
 use super::pages;
 use crate::command::arg::{int_at_least, is, meta_of, parse_i64};
 use crate::command::{Call, meter, store, text};
@@ -117,8 +118,8 @@ fn visit_intersection(
         return Ok(());
     };
     pages::visit(keyspace, smallest, |mut members| {
-        for (_, other) in others {
-            retain(keyspace, other, &mut members, true)?;
+        for (len, other) in others {
+            retain(keyspace, other, *len, &mut members, true)?;
         }
         Ok(found(members))
     })
@@ -127,18 +128,18 @@ fn visit_intersection(
 /// Walks the first set and looks its members up in the others.
 fn difference(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
     let metas = gather(keys.iter().map(|key| meta_of(keyspace, key, Kind::Set)))?;
-    let mut present = keys.iter().zip(&metas).filter(|(_, meta)| meta.is_some()).map(|(key, _)| *key);
-    let Some(first) = keys.first().filter(|_| metas[0].is_some()).and_then(|_| present.next()) else {
+    let mut present = keys.iter().zip(&metas).filter_map(|(key, meta)| Some((*key, (*meta)?.len)));
+    let Some((first, _)) = keys.first().filter(|_| metas[0].is_some()).and_then(|_| present.next()) else {
         return Ok(Vec::new());
     };
-    let others: Vec<&[u8]> = present.collect();
+    let others: Vec<(&[u8], u64)> = present.collect();
     let mut result = Vec::new();
-    if others.contains(&first) {
+    if others.iter().any(|(other, _)| *other == first) {
         return Ok(result);
     }
     pages::visit(keyspace, first, |mut members| {
-        for other in &others {
-            retain(keyspace, other, &mut members, false)?;
+        for (other, len) in &others {
+            retain(keyspace, other, *len, &mut members, false)?;
         }
         result.append(&mut members);
         Ok(Flow::Continue(()))
@@ -169,10 +170,17 @@ fn union(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
     Ok(result)
 }
 
-/// Keeps the members that are, or are not, in the set `key`.
-fn retain(keyspace: &dyn Keyspace, key: &[u8], members: &mut Vec<Bytes>, wanted: bool) -> Outcome<()> {
-    let found = gather(members.iter().map(|member| keyspace.set_has(key, member)))?;
-    let mut found = found.into_iter();
+/// Keeps the members that are, or are not, in the set `key` of `len` members.
+fn retain(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    len: u64,
+    members: &mut Vec<Bytes>,
+    wanted: bool,
+) -> Outcome<()> {
+    let names: Vec<&[u8]> = members.iter().map(|member| &member[..]).collect();
+    let scores = Other { key, kind: Kind::Set, len }.scores(keyspace, &names)?;
+    let mut found = scores.iter().map(Option::is_some);
     members.retain(|member| meter::retain(keyspace, member, found.next() == Some(wanted)));
     Ok(())
 }

@@ -6,10 +6,11 @@
 //! | [`random`] | SPOP, SRANDMEMBER, SSCAN |
 //! | [`algebra`] | SINTER, SUNION, SDIFF, their STORE variants, SINTERCARD |
 //!
-//! The sorted-set commands share [`pages`] and [`picks`].
+//! The sorted-set commands share [`join`], [`pages`] and [`picks`].
 
 mod algebra;
 mod clusters;
+pub(super) mod join;
 mod members;
 pub(super) mod pages;
 pub(super) mod picks;

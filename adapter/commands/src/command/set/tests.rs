@@ -4,9 +4,10 @@ use std::collections::HashSet;
 
 use adapter_api::Reply;
 use adapter_api::keyspace::order::INTSET_ENTRIES;
-use adapter_api::keyspace::{Keyspace, KeyspaceMut, Order};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, Order, Point};
 use adapter_memory::MemoryKeyspace;
 
+use super::join::{MAX_PASSED, MIN_MEMBERS, Other, suits_scan};
 use super::pages::PAGE;
 use crate::command::read;
 use crate::transcript::{replay, run};
@@ -42,6 +43,38 @@ fn algebra_over_several_pages_misses_nothing_and_repeats_nothing() {
         ("SCARD d", most),
     ] {
         assert_eq!(run(&mut keyspace, call), format!(":{expected}"), "{call}");
+    }
+}
+
+#[test]
+fn enough_dense_and_sorted_members_are_found_by_a_scan() {
+    // They span half of the hash order.
+    let points = |count: usize| [vec![Point(0); count - 1], vec![Point(1 << (Point::BITS - 1))]].concat();
+    assert_eq!([MIN_MEMBERS - 1, MIN_MEMBERS].map(|count| suits_scan(&points(count), 1)), [false, true]);
+    let longest = 2 * MAX_PASSED * 100;
+    assert_eq!([longest, longest + 2].map(|len| suits_scan(&points(100), len)), [true, false]);
+    assert!(!suits_scan(&points(100).into_iter().rev().collect::<Vec<_>>(), 1));
+}
+
+#[test]
+fn a_scan_and_look_ups_find_the_same_scores() {
+    let mut keyspace = MemoryKeyspace::new(0);
+    fill(&mut keyspace, "set", (0..300).step_by(3));
+    for number in (0..300_u32).step_by(3) {
+        keyspace.zset_put(b"zset", number.to_string().as_bytes(), number.into()).unwrap();
+    }
+    let mut numbers: Vec<_> = (0..400_u32).step_by(2).map(|number| (number.to_string(), number)).collect();
+    for is_sorted in [false, true] {
+        let members: Vec<_> = numbers.iter().map(|(member, _)| member.as_bytes()).collect();
+        let points: Vec<_> = members.iter().map(|member| Point::of(member)).collect();
+        assert_eq!(suits_scan(&points, 100), is_sorted);
+        for (key, kind) in [(&b"set"[..], Kind::Set), (b"zset", Kind::SortedSet)] {
+            let score = |number: u32| if kind == Kind::Set { 1.0 } else { number.into() };
+            let expected = numbers.iter().map(|(_, n)| (n % 3 == 0 && *n < 300).then(|| score(*n)));
+            let found = Other { key, kind, len: 100 }.scores(&keyspace, &members).unwrap();
+            assert_eq!(found, expected.collect::<Vec<_>>());
+        }
+        numbers.sort_by_key(|(member, _)| Point::of(member.as_bytes()));
     }
 }
 

@@ -1,10 +1,11 @@
 //! The inputs of a union, intersection or difference: sorted sets, and plain sets with an implied score of 1.
 
 use adapter_api::error::Outcome;
-use adapter_api::keyspace::{Flow, Keyspace, Kind, Meta, Point, gather};
+use adapter_api::keyspace::{Flow, Keyspace, Kind, Meta, Point};
 use bytes::Bytes;
 
 use super::Scored;
+use crate::command::set::join::Other;
 use crate::command::set::pages;
 use crate::command::text;
 
@@ -37,11 +38,11 @@ impl<'a> Source<'a> {
 
     /// The score of each of the given members, unweighted.
     pub(super) fn scores(&self, keyspace: &dyn Keyspace, members: &[Scored]) -> Outcome<Vec<Option<f64>>> {
-        gather(members.iter().map(|(member, _)| match self.kind {
-            _ if self.len == 0 => Ok(None),
-            Kind::Set => keyspace.set_has(self.key, member).map(|there| there.then_some(1.0)),
-            _ => keyspace.zset_score(self.key, member),
-        }))
+        if self.len == 0 {
+            return Ok(vec![None; members.len()]);
+        }
+        let names: Vec<&[u8]> = members.iter().map(|(member, _)| &member[..]).collect();
+        Other { key: self.key, kind: self.kind, len: self.len }.scores(keyspace, &names)
     }
 
     /// Passes the members and their unweighted scores to `page`, one page at a time, until it breaks.
