@@ -144,3 +144,5 @@ pub const WITH_CLUSTERED_POPS: u16 = 7;
 pub const WITH_KEY_REPLACEMENT: u16 = 7;
 /// The embedded engine may store a list in several spans of positions.
 pub const WITH_SPLICED_LISTS: u16 = 7;
+/// Scripts may intersect sets by scans, and `BITPOS` begins with a short read.
+pub const WITH_CHEAPER_SEARCHES: u16 = 7;

@@ -31,7 +31,7 @@ pub(crate) fn run(keyspace: &mut MemoryKeyspace, call: &str) -> String {
     shown(&command::write(keyspace, &words, 7).unwrap_or_else(Reply::from))
 }
 
-fn shown(reply: &Reply) -> String {
+pub(crate) fn shown(reply: &Reply) -> String {
     let list = |replies: &[Reply]| replies.iter().map(shown).collect::<Vec<_>>();
     match reply {
         Reply::Status(text) => format!("+{text}"),

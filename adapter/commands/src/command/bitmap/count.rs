@@ -3,6 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind};
+use adapter_api::version::WITH_CHEAPER_SEARCHES;
 use bytes::Bytes;
 
 use super::chunks;
@@ -152,7 +153,8 @@ fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64)
         Flow::Continue(())
     };
     let (start, stop) = (first / 8, end.div_ceil(8));
-    let middle = stop.min(start + FIRST_SEARCHED_BYTES);
+    let begins_short = keyspace.metered_version().is_none_or(|version| version >= WITH_CHEAPER_SEARCHES);
+    let middle = if begins_short { stop.min(start + FIRST_SEARCHED_BYTES) } else { stop };
     if chunks::visit(keyspace, key, start, middle, &mut search)?.is_continue() {
         let _ = chunks::visit(keyspace, key, middle, stop, &mut search)?;
     }

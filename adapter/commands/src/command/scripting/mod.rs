@@ -28,6 +28,8 @@ mod evaluated;
 mod functions;
 mod host;
 mod metered;
+#[cfg(test)]
+mod released_costs;
 mod scripts;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Point, gather};
+use adapter_api::version::WITH_CHEAPER_SEARCHES;
 
 use crate::command::meter;
 
@@ -26,7 +27,8 @@ impl Other<'_> {
         members: &[&[u8]],
     ) -> Outcome<Vec<Option<f64>>> {
         let points: Vec<Point> = members.iter().map(|member| Point::of(member)).collect();
-        if !suits_scan(&points, self.len) {
+        let may_scan = keyspace.metered_version().is_none_or(|version| version >= WITH_CHEAPER_SEARCHES);
+        if !may_scan || !suits_scan(&points, self.len) {
             return gather(members.iter().map(|member| match self.kind {
                 Kind::Set => keyspace.set_has(self.key, member).map(|is_there| is_there.then_some(1.0)),
                 _ => keyspace.zset_score(self.key, member),
