@@ -88,11 +88,12 @@ prepare:
 build: prepare
 	$(CARGO) build --release --locked --workspace --bin raft-proxy
 
-# With whole-program optimization. Packages get no RocksDB from conda-forge unless ROCKSDB asks for it.
+# With whole-program and profile-guided optimization. Packages get no RocksDB from conda-forge unless ROCKSDB asks for it.
 .PHONY: build-dist
 OPTIMIZED = $(CARGO_TARGET_DIR)/dist/raft-proxy
-build-dist: deps-build
-	scripts/with-rocksdb cargo build --profile dist --locked --package raft-proxy
+build-dist:
+	@scripts/install-deps.sh build-dist
+	scripts/with-rocksdb scripts/build-dist
 
 # `--workspace` gives the dependencies the same features as in the tests, so that they share the build.
 demo: prepare

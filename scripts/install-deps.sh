@@ -6,6 +6,7 @@
 #   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, twemproxy, Sidekiq, Predis,
 #                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
+#   install-deps.sh build-dist  also redis-benchmark, which trains the profile
 #   install-deps.sh install, dist, dist-test    what the make target of that name needs, apart from the build
 #   install-deps.sh console  Chromium, for the console's test
 # Does nothing, and needs no network and no root, where everything is there.
@@ -33,6 +34,7 @@ need_command c++ g++
 need_libclang
 case $what in
     build) ;;
+    build-dist) need_command redis-benchmark redis-tools ;;
     install | dist)
         need_command python3 python3
         need_command patchelf patchelf

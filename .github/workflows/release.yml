@@ -18,7 +18,7 @@ jobs:
         # The packages need the glibc of the machine that builds them, or a newer one.
         runner: [ubuntu-22.04, ubuntu-22.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    timeout-minutes: 150
     env:
       ROCKSDB: bundled
     steps:
@@ -27,7 +27,7 @@ jobs:
           # `cargo install --git` cannot fetch from a shallow clone.
           fetch-depth: 0
           persist-credentials: false
-      - run: rustup update stable
+      - run: rustup update stable && rustup component add llvm-tools
       - name: Compare the tag with the version
         if: github.ref_type == 'tag'
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid --locked raft-proxy | sed 's/.*[#@]//')"
