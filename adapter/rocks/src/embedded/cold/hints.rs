@@ -65,13 +65,13 @@ impl Hints {
     }
 
     /// Loads the hinted data and `missed`.
-    pub(crate) async fn load(&self, store: &Store, readers: &Readers, missed: Vec<Load>) {
+    pub(crate) async fn load(&self, store: &Store, readers: &'static Readers, missed: Vec<Load>) {
         readers.load(store, self.records(store, missed)).await;
         readers.load(store, self.rows(store)).await;
     }
 
     /// Like `load`. Returns whether anything was loaded. Blocking.
-    pub(super) fn load_now(&self, store: &Store, readers: &Readers, missed: Vec<Load>) -> bool {
+    pub(super) fn load_now(&self, store: &Store, readers: &'static Readers, missed: Vec<Load>) -> bool {
         let load = |loads: Vec<Load>| {
             let count = loads.len();
             readers.load_now(store, loads);

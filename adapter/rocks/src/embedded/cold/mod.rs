@@ -7,7 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`load`] | one piece of data to bring into the caches |
-//! | [`readers`] | the threads that run loads |
+//! | [`readers`], [`pool`] | the threads that run loads |
 //! | [`hints`] | the loads that follow from the arguments of commands |
 //! | [`retry`] | for reads, which stop at a miss and start again |
 //! | [`lookahead`] | for runs, which wait at a miss and load for later commands too |
@@ -16,6 +16,7 @@
 pub(crate) mod hints;
 mod load;
 pub(crate) mod lookahead;
+mod pool;
 pub(crate) mod readers;
 pub(crate) mod retry;
 pub(crate) mod walk;

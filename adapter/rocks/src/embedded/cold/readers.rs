@@ -1,25 +1,23 @@
-//! The threads that run loads. They start on demand and end when idle. RocksDB's `MultiGet` would need io_uring to
-//! overlap reads.
+//! The threads that run loads. RocksDB's `MultiGet` would need io_uring to overlap reads.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, mpsc};
+use std::sync::{Arc, mpsc};
 
 use adapter_api::blocking;
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 use super::Load;
+use super::pool::{Job, Pool};
 use crate::embedded::db::store::Store;
 
 /// For applying the log, which clients' reads must not hold up.
-pub(crate) static FOR_RUNS: LazyLock<Readers> = LazyLock::new(|| Readers::new(64, 64));
+pub(crate) static FOR_RUNS: Readers = Readers::new(64, 64);
 /// For everything else. One large request leaves threads for the others.
-pub(crate) static FOR_READS: LazyLock<Readers> = LazyLock::new(|| Readers::new(96, 32));
+pub(crate) static FOR_READS: Readers = Readers::new(96, 32);
 
-/// A pool of threads.
+/// A pool of threads. If it cannot start one, nothing is loaded, and commands read for themselves.
 pub(crate) struct Readers {
-    /// Only its blocking threads are used. Without it nothing is loaded, and commands read for themselves.
-    pool: Option<Runtime>,
+    pool: Pool,
     threads_per_request: usize,
 }
 
@@ -33,21 +31,19 @@ struct Request<S> {
 }
 
 impl Readers {
-    fn new(threads: usize, threads_per_request: usize) -> Self {
-        let pool =
-            Builder::new_current_thread().max_blocking_threads(threads).thread_name("disk-reader").build();
-        Self { pool: pool.ok(), threads_per_request }
+    const fn new(threads: usize, threads_per_request: usize) -> Self {
+        Self { pool: Pool::new(threads), threads_per_request }
     }
 
     /// Runs loads concurrently. Failures are left to the command that needs the data.
-    pub(super) async fn load(&self, store: &Store, loads: Vec<Load>) {
+    pub(super) async fn load(&'static self, store: &Store, loads: Vec<Load>) {
         let (done, ended) = oneshot::channel::<()>();
         self.start(store, loads, done);
         let _ = ended.await;
     }
 
     /// Like `load`. Blocking.
-    pub(super) fn load_now(&self, store: &Store, loads: Vec<Load>) {
+    pub(super) fn load_now(&'static self, store: &Store, loads: Vec<Load>) {
         match &loads[..] {
             [] => {}
             [only] => drop(blocking(|| only.run(store))),
@@ -61,26 +57,25 @@ impl Readers {
 
     /// Runs work on one of the threads, and sends its result. If it waits for loads, the caller must leave threads for them.
     pub(super) fn spawn<T: Send + 'static>(
-        &self,
+        &'static self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> mpsc::Receiver<T> {
         let (done, ended) = mpsc::channel();
-        if let Some(pool) = &self.pool {
-            pool.spawn_blocking(move || done.send(work()));
-        }
+        self.pool.submit(vec![Box::new(move || drop(done.send(work())))]);
         ended
     }
 
-    fn start(&self, store: &Store, loads: Vec<Load>, done: impl Send + Sync + 'static) {
-        let (Some(pool), Some(store)) = (&self.pool, store.handle()) else { return };
+    fn start(&'static self, store: &Store, loads: Vec<Load>, done: impl Send + Sync + 'static) {
+        let Some(store) = store.handle() else { return };
         let threads = loads.len().min(self.threads_per_request);
         let request = Arc::new(Request { store, loads, next: AtomicUsize::new(0), _done: done });
-        for request in std::iter::repeat_n(request, threads) {
-            pool.spawn_blocking(move || {
+        let jobs = std::iter::repeat_n(request, threads).map(|request| -> Job {
+            Box::new(move || {
                 while let Some(load) = request.loads.get(request.next.fetch_add(1, Ordering::Relaxed)) {
                     let _ = load.run(&request.store);
                 }
-            });
-        }
+            })
+        });
+        self.pool.submit(jobs.collect());
     }
 }
