@@ -188,9 +188,9 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// Receives a committed batch before its turn, so that the storage can load its data together with that of earlier
-    /// ones. It is only a hint: the batch may never be applied. Called in log order, only while [`Self::has_slow_disk`],
-    /// and must not block.
+    /// Receives a batch before its turn, so that the storage can load its data together with that of earlier ones. It is
+    /// only a hint: the batch may never be committed, and another may follow with its index. Called in log order, only
+    /// while [`Self::has_slow_disk`], and must not block.
     fn announce(&self, _index: u64, _batch: &Batch) {}
 
     /// Brings the data of reads that will follow into memory. Called only while [`Self::has_slow_disk`].

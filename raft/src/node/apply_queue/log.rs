@@ -9,6 +9,7 @@ use adapter::batch::BatchKind;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
+use super::announced::Announced;
 use super::{QueuedBytes, batch_bytes, missing, placeholder};
 use crate::TypeConfig;
 use crate::log_store::{LogReader, LogStore};
@@ -24,11 +25,19 @@ pub(in crate::node) struct DeferringLog {
     /// copies the membership from the queue into its reply to the change.
     memberships: Vec<Entry>,
     storage: Option<Weak<dyn Adapter>>,
+    announced: Announced,
 }
 
 impl DeferringLog {
     pub(super) fn new(log: LogStore, queued: Arc<QueuedBytes>) -> Self {
-        Self { log, queued, committing: None, memberships: Vec::new(), storage: None }
+        Self {
+            log,
+            queued,
+            committing: None,
+            memberships: Vec::new(),
+            storage: None,
+            announced: Announced::default(),
+        }
     }
 
     /// Lets a storage see the entries that wait for it.
@@ -54,7 +63,8 @@ impl DeferringLog {
             let read = self.log.limited_get_log_entries(start, end).await?;
             start = read.last().ok_or_else(|| missing(start))?.log_id.index + 1;
             self.queued.add(batch_bytes(&read));
-            self.announce(&read);
+            let new = self.announced.commit(&read);
+            self.announce(new);
             entries.extend(read);
         }
         entries.reserve_exact(end.saturating_sub(start) as usize);
@@ -126,6 +136,8 @@ impl RaftLogStorage<TypeConfig> for DeferringLog {
         let entries = Vec::from_iter(entries);
         let is_membership = |entry: &&Entry| matches!(entry.payload, EntryPayload::Membership(_));
         self.memberships.extend(entries.iter().filter(is_membership).cloned());
+        let near = self.announced.append(&entries);
+        self.announce(near);
         self.log.append(entries, callback).await
     }
 
@@ -150,6 +162,7 @@ impl RaftLogStorage<TypeConfig> for DeferringLog {
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
+        self.announced.truncate(log_id.index);
         self.log.truncate(log_id).await
     }
 

@@ -10,6 +10,7 @@
 //! Placeholders are never stored or replicated. openraft needs one for each index, so a follower also
 //! [holds back its commit index](super::backlog).
 
+mod announced;
 mod log;
 mod machine;
 #[cfg(test)]

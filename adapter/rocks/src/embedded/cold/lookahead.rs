@@ -1,5 +1,5 @@
 //! When a run misses, the data of the following commands is loaded too: those of the run, and those of the entries that
-//! wait behind it. While runs keep finding cold data, the loads of an entry start as soon as it is committed, so they overlap
+//! wait behind it. While runs keep finding cold data, the loads of an entry start as soon as it is announced, so they overlap
 //! those of the run before it. A run that never misses does not look ahead.
 
 use std::cell::{Cell, RefCell};
@@ -25,7 +25,7 @@ const MAX_WAITING_BYTES: usize = 48 << 20;
 /// The most batches whose loads start early. They share one window.
 const MAX_STARTED: usize = 8;
 
-/// Committed batches that are not applied yet.
+/// Announced batches that are not applied yet.
 #[derive(Default)]
 pub(crate) struct Waiting {
     queue: Mutex<Queue>,
