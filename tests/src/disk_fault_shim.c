@@ -53,6 +53,19 @@ static int is_affected(int file)
     return control && control->fault != NONE && path_contains(file, (const char *)control->pattern);
 }
 
+/* Resolving a path costs as much as the read itself, so the answer is kept while the descriptor has the same inode. */
+static int is_table(int file)
+{
+    enum { DESCRIPTORS = 4096 };
+    static volatile ino_t tables[DESCRIPTORS];
+    struct stat status;
+    if (file < 0 || file >= DESCRIPTORS || fstat(file, &status) != 0)
+        return path_contains(file, ".sst");
+    if (tables[file] != status.st_ino && path_contains(file, ".sst"))
+        tables[file] = status.st_ino;
+    return tables[file] == status.st_ino;
+}
+
 /* Delays a read of a table file, unless it continues or repeats one of this thread's last reads. */
 static void seek(int file, size_t count, off64_t at)
 {
@@ -66,7 +79,7 @@ static void seek(int file, size_t count, off64_t at)
     while (found < STREAMS && (streams[found].file != file || at < streams[found].start || at > streams[found].end))
         found++;
     if (found == STREAMS) {
-        if (!path_contains(file, ".sst"))
+        if (!is_table(file))
             return;
         __sync_fetch_and_add(&control->cold_reads, 1);
         __sync_fetch_and_add(&control->cold_overlap, __sync_add_and_fetch(&in_flight, 1));

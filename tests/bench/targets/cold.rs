@@ -1,5 +1,6 @@
 //! Data that is only on disk: small caches, and a delay for each random read of a table file.
 
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
@@ -82,6 +83,17 @@ fn start_kvrocks(cluster: &Cluster) -> (Process, System, Disk) {
     (process, system, disk)
 }
 
+/// Brings all table files into the page cache, which may have dropped idle ones. The added delay is then the only one.
+fn read_tables(dir: &Path) {
+    for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            read_tables(&path);
+        } else if path.extension().is_some_and(|extension| extension == "sst") {
+            std::io::copy(&mut std::fs::File::open(&path).unwrap(), &mut std::io::sink()).unwrap();
+        }
+    }
+}
+
 pub(super) fn measure(plan: &Plan, table: &mut Table) {
     if ROWS.iter().any(|(name, _)| plan.includes(name)) {
         // Only a single node has the cores to itself, as Kvrocks has and as each node has in production.
@@ -94,7 +106,15 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
 }
 
 fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
-    let columns = ["Kvrocks per second", "its reads in flight", "per second", "ratio", "reads in flight"];
+    let columns = [
+        "Kvrocks per second",
+        "its CPU µs",
+        "its reads in flight",
+        "per second",
+        "CPU µs",
+        "ratio",
+        "reads in flight",
+    ];
     table.start(&format!("Cold data: {title} and one Kvrocks, 50 clients"), &columns);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (cluster, disks) = start_nodes(plan, count, &[]);
@@ -102,6 +122,7 @@ fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
     for (round, (name, text)) in ROWS.into_iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
         let run = |system: &System, disk: &Disk| {
             settle(&[pids(&cluster), kvrocks.pids.clone()].concat());
+            read_tables(cluster.dir());
             disk.take_cold_reads();
             let found = runtime.block_on(sample(
                 system,
@@ -109,13 +130,15 @@ fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
                 plan.sample_time(4.0, 2.0),
                 round,
             ));
-            found.map(|found| (found.per_second, disk.take_cold_reads().in_flight))
+            found.map(|found| (found, disk.take_cold_reads().in_flight))
         };
         let leader = cluster.leader();
         let nodes = System::at(cluster.nodes[leader].port, vec![cluster.pid(leader)]);
         let measured = run(&kvrocks, &its_disk).and_then(|(theirs, in_flight)| {
             let (ours, value) = run(&nodes, &disks[leader])?;
-            Ok(Measured { details: [theirs, in_flight, ours, ours / theirs].map(figure).into(), value })
+            let ratio = ours.per_second / theirs.per_second;
+            let details = [theirs.per_second, theirs.cpu, in_flight, ours.per_second, ours.cpu, ratio];
+            Ok(Measured { details: details.map(figure).into(), value })
         });
         table.row(name, READS_IN_FLIGHT, measured);
     }
