@@ -97,7 +97,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         storage = settings::storage(&loaded.config),
         "raft-proxy starts"
     );
-    caches::limit_huge_pages(&loaded.config, available());
+    caches::tune_allocator(&loaded.config, available());
     let audit = Audit::open(&loaded)?;
     let certificates = preflight.certificates.iter().map(ToString::to_string);
     for warning in preflight.dangers.iter().chain(&preflight.warnings).cloned().chain(certificates) {
