@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use adapter_api::bytes_hash::BytesHash;
 use bytes::Bytes;
 use mlua::{Function as Chunk, Table, Value};
 
@@ -18,6 +19,8 @@ use crate::{
 /// script allocates; the cache must stay too small to trigger a collection in [`Run`](crate::run::Run).
 const MAX_CHUNKS: usize = 512;
 const MAX_SOURCES: usize = 8 << 20;
+/// The bytes of garbage that are worth a collection. With more, it would have left the CPU's caches when it is reused.
+const MIN_GARBAGE: usize = 64 << 10;
 
 /// Why a run has no result.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +68,7 @@ pub struct Interpreter {
 
 struct Warm {
     sandbox: Sandbox,
-    chunks: HashMap<[u8; 40], CachedCode>,
+    chunks: HashMap<[u8; 40], CachedCode, BytesHash>,
     /// Bytes of the sources of the chunks.
     sources: usize,
     uses: u64,
@@ -274,7 +277,7 @@ impl Warm {
     fn with_api(prices: CostModel, api: Api) -> Result<Self, Failed> {
         let sandbox = Sandbox::new(prices, api)?;
         let live = sandbox.lua.used_memory();
-        Ok(Self { sandbox, chunks: HashMap::new(), sources: 0, uses: 0, live })
+        Ok(Self { sandbox, chunks: HashMap::default(), sources: 0, uses: 0, live })
     }
 
     /// Returns the cached code, compiling it on a miss.
@@ -403,14 +406,14 @@ impl Warm {
             }
             (None, result) => result,
         };
-        self.collect(limits)?;
+        self.collect()?;
         result
     }
 
-    /// Collects garbage once the heap has both doubled and grown by a quarter of `limits.room`.
-    fn collect(&mut self, limits: &Limits) -> Result<(), Failed> {
+    /// Collects garbage once the heap has both doubled and grown by [`MIN_GARBAGE`].
+    fn collect(&mut self) -> Result<(), Failed> {
         let lua = &self.sandbox.lua;
-        if lua.used_memory() > self.live + (limits.room / 4).max(self.live) {
+        if lua.used_memory() > self.live + MIN_GARBAGE.max(self.live) {
             lua.gc_collect()?;
             lua.gc_stop();
             self.live = lua.used_memory();

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use adapter_api::Reply;
+use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use bytes::Bytes;
 use quick_cache::Weighter;
@@ -20,7 +21,7 @@ const LOAD_TIMEOUT: Stop = Stop::text("ERR Error registering functions: ERR FUNC
 
 pub(super) struct Worker {
     pub(super) interpreter: Interpreter,
-    scripts: HashMap<[u8; 40], Script>,
+    scripts: HashMap<[u8; 40], Script, BytesHash>,
     libraries: Cache<[u8; 40], Library, LibraryBytes>,
     /// How often a library was compiled to learn its functions.
     #[cfg(test)]
@@ -39,13 +40,13 @@ impl Weighter<[u8; 40], Library> for LibraryBytes {
 }
 
 thread_local! {
-    static WORKER: RefCell<Option<Worker>> = const { RefCell::new(None) };
+    static WORKER: RefCell<Option<Box<Worker>>> = const { RefCell::new(None) };
 }
 
 /// Runs `work` with this thread's worker, which is created on demand and discarded if it breaks.
 pub(super) fn with_worker<T>(work: impl FnOnce(&mut Worker) -> Outcome<T>) -> Outcome<T> {
     WORKER.with(|slot| {
-        let mut worker = slot.take().map_or_else(Worker::start, Ok)?;
+        let mut worker = slot.take().map_or_else(|| Worker::start().map(Box::new), Ok)?;
         let result = work(&mut worker);
         if !worker.is_broken {
             slot.replace(Some(worker));
@@ -60,7 +61,7 @@ impl Worker {
         let interpreter = Interpreter::new(Limits::default()).map_err(failed)?;
         Ok(Self {
             interpreter,
-            scripts: HashMap::new(),
+            scripts: HashMap::default(),
             libraries: Cache::with_weighter(MAX_CACHED, LIBRARY_BYTES, LibraryBytes),
             #[cfg(test)]
             loads: 0,
@@ -130,7 +131,7 @@ impl Worker {
 }
 
 fn kept<T: Clone>(
-    all: &mut HashMap<[u8; 40], T>,
+    all: &mut HashMap<[u8; 40], T, BytesHash>,
     name: [u8; 40],
     make: impl FnOnce() -> Outcome<T>,
 ) -> Outcome<T> {
