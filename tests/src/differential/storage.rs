@@ -10,7 +10,7 @@ use adapter::keyspace::ORDERED_FROM_VERSION;
 use adapter::kiwi::KiwiAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::Digest;
-use adapter::{Adapter, MapAdapter, OpenContext, Position, Reply, Run};
+use adapter::{Adapter, MapAdapter, OpenContext, Position, Reply, Run, Snapshot};
 use bytes::Bytes;
 use custom_storage::Redb;
 use tempfile::TempDir;
@@ -36,6 +36,8 @@ pub trait Storage {
 
     /// The digest of the content.
     fn digest(&self) -> Digest;
+    /// A snapshot of the content, which is read when it is written.
+    fn snapshot(&self) -> Box<dyn Snapshot>;
     /// Waits until all pending changes have reached the backing store.
     fn settle(&self);
 }
@@ -150,6 +152,10 @@ impl<A: Adapter> Storage for AdapterFixture<A> {
             assert!(Instant::now() < deadline, "{}", self.adapter.health().detail);
             std::thread::sleep(Duration::from_millis(1));
         }
+    }
+
+    fn snapshot(&self) -> Box<dyn Snapshot> {
+        self.adapter.snapshot().unwrap()
     }
 
     fn digest(&self) -> Digest {

@@ -6,6 +6,7 @@ mod conflicts;
 mod costs;
 mod detach;
 mod drill;
+mod dumps;
 mod flushall;
 mod lists;
 mod repair;

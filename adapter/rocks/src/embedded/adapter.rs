@@ -37,7 +37,6 @@ use crate::embedded::data_dir::{DataDir, Generation};
 use crate::embedded::db::locks;
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage, unless_disk_full};
-use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::dirty_log::DirtySet;
@@ -48,7 +47,7 @@ use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, complete, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
 use crate::embedded::recount::Recounter;
-use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
+use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, begin_scan, scan_content};
 use crate::embedded::speculation::{self, Speculator};
 use crate::embedded::sweep::{SweepStatus, Sweeper, sweep_some};
 use crate::embedded::upkeep::{Host, Upkeep};
@@ -251,12 +250,9 @@ impl EmbeddedAdapter {
         &self,
         remote: Option<&dyn RemoteValues>,
     ) -> Result<(Position, Digest), StorageError> {
-        let store = self.store.load_full();
-        let view = View::for_walk(&store).with(remote);
-        let position = storage(view.source.state())?.applied.position;
-        let mut digest = DigestBuilder::default();
-        scan_content(&view, remote, &mut digest)?;
-        Ok((position, digest.digest()))
+        let (snapshot, mut digest) = (begin_scan(self.store.load_full(), remote)?, DigestBuilder::default());
+        scan_content(&View::for_walk(&snapshot).with(remote), remote, &mut digest)?;
+        Ok((snapshot.state().applied.position.clone(), digest.digest()))
     }
 
     /// Confirms a flush batch of the current generation, except for `remaining`, and evicts the flushed values that

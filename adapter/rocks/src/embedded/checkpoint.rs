@@ -17,6 +17,7 @@ use conf::Storage;
 use nix::sys::resource::{Resource, getrlimit};
 use rocksdb::checkpoint::Checkpoint;
 
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::{Access, Log, Setup, Store};
 use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::view::View;
@@ -126,7 +127,7 @@ impl Snapshot for OpenCheckpoint {
 
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {
         let mut writer = SnapshotWriter::new(out, &origin.header(self.applied.clone()))?;
-        scan_content(&View::for_walk(&self.store), None, &mut writer)?;
+        scan_content(&View::for_walk(&SharedSnapshot::take(self.store)?), None, &mut writer)?;
         let (out, digest) = writer.finish()?;
         out.flush().map_err(StorageError::engine("write a snapshot"))?;
         Ok(digest)

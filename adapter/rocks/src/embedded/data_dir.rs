@@ -18,6 +18,7 @@ use adapter_api::error::is_bad_block;
 use super::checkpoint::{self, SCRUB_DIRECTORY};
 use crate::embedded::db::store::{Setup, Store};
 use crate::embedded::error::OpenError;
+use crate::embedded::offload::saved::SAVED_DIRECTORY;
 
 /// The directory, locked while this value lives.
 pub(crate) struct DataDir {
@@ -123,6 +124,11 @@ impl DataDir {
     fn remove_leftovers(&self, current: u64) -> Result<(), OpenError> {
         // It exists only after a crash during a scrub, and the next scrub tries again.
         let _ = fs::remove_dir_all(self.root.join(SCRUB_DIRECTORY));
+        // Its scans have ended with their process.
+        let saved = self.root.join(SAVED_DIRECTORY);
+        if saved.exists() {
+            fs::remove_dir_all(&saved).map_err(OpenError::io(&saved))?;
+        }
         for number in self.generations()?.into_iter().filter(|number| *number != current) {
             let dir = self.path(number);
             tracing::info!(directory = %dir.display(), "removing an unfinished or replaced generation of the data");

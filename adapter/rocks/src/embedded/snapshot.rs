@@ -1,7 +1,6 @@
 //! A snapshot of the content at one position, written as a stream while writes go on.
 //!
-//! A RocksDB snapshot borrows its database. Both live on a dedicated thread, which waits until the snapshot is to
-//! be written and passes the stream on in blocks; so [`StoreSnapshot`] itself borrows nothing.
+//! A dedicated thread waits until the snapshot is to be written, and passes the stream on in blocks.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use adapter_api::{Applied, Snapshot};
 use crate::embedded::background::Background;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
 use crate::embedded::keyspace::reader::Reader;
@@ -30,6 +30,15 @@ const BLOCK: usize = 256 * 1024;
 
 /// Constructs the source of remote values.
 pub(crate) type MakeRemoteValues = Box<dyn FnOnce() -> Box<dyn RemoteValues> + Send>;
+
+/// Takes the snapshot for a scan, and reports it to `remote`.
+pub(crate) fn begin_scan(
+    store: Arc<Store>,
+    remote: Option<&dyn RemoteValues>,
+) -> Result<SharedSnapshot, StorageError> {
+    SharedSnapshot::take(store)
+        .inspect(|snapshot| remote.iter().for_each(|remote| remote.scan_began(snapshot)))
+}
 
 /// Scans all content, reporting every key to `remote` as it begins.
 pub(crate) fn scan_content(
@@ -135,7 +144,7 @@ impl StoreSnapshot {
         let (sender, messages) = mpsc::sync_channel(BLOCKS);
         let (ready, taken) = mpsc::sync_channel(1);
         thread
-            .run("snapshot", move |_| serve(&store, remote, &ready, &started, sender))
+            .run("snapshot", move |_| serve(store, remote, &ready, &started, sender))
             .map_err(StorageError::engine("start a thread for a snapshot"))?;
         let applied = taken.recv().map_err(StorageError::engine("take a snapshot"))??;
         Ok(Self { applied, start, messages, _thread: thread })
@@ -172,17 +181,20 @@ impl Snapshot for StoreSnapshot {
 
 /// The thread: keeps the snapshot until it is written or dropped.
 fn serve(
-    store: &Store,
+    store: Arc<Store>,
     remote: Option<MakeRemoteValues>,
     ready: &SyncSender<Result<Applied, StorageError>>,
     started: &Receiver<Request>,
     messages: SyncSender<Message>,
 ) {
     let (remote, is_archived) = (remote.map(|make| make()), store.archive.is_complete());
-    let view = View::for_walk(store).with(remote.as_deref());
-    let applied = view.source.state().map(|state| state.applied).map_err(storage_error);
+    let snapshot = match begin_scan(store, remote.as_deref()) {
+        Ok(snapshot) => snapshot,
+        Err(error) => return drop(ready.send(Err(error))),
+    };
+    let (view, applied) = (View::for_walk(&snapshot).with(remote.as_deref()), &snapshot.state().applied);
     // If the receiver was dropped, no request will follow.
-    if ready.send(applied.clone()).is_err() {
+    if ready.send(Ok(applied.clone())).is_err() {
         return;
     }
     let origin = match started.recv() {
@@ -197,7 +209,7 @@ fn serve(
         unused.scan_ended();
     }
     let view = view.with(remote);
-    let result = applied.and_then(|applied| write_stream(&view, remote, &origin.header(applied), &messages));
+    let result = write_stream(&view, remote, &origin.header(applied.clone()), &messages);
     let _ = messages.send(Message::End(result));
 }
 

@@ -17,7 +17,7 @@
 //! | [`prefetch`] | large keys that are fetched before a command moves or copies them |
 //! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |
-//! | [`snapshot_gate`], [`snapshot_values`] | snapshots: keeping keys unchanged until scanned, and their values |
+//! | [`snapshot_gate`], [`snapshot_values`] | snapshots: the scans in progress, and their values |
 //! | [`compatibility`] | what this Kiwi can do, checked on every connect |
 //! | [`instances`] | Kiwi's RocksDB instances |
 //! | [`ownership`], [`lineage`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |

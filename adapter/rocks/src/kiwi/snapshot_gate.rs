@@ -1,43 +1,93 @@
-//! Keeps keys on Kiwi unchanged until every running snapshot scan has passed them.
+//! The snapshot scans in progress. A key on Kiwi may change once each of them has passed it, or has a copy of its values.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-
-use adapter_api::keyspace::Point;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Instant;
 
 use crate::embedded::db::names::place_point;
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
+use crate::embedded::offload::missing::{RemoteCursor, Within};
+use crate::embedded::offload::saved::SavedValues;
 
-/// The snapshot scans in progress.
 #[derive(Clone, Default)]
-pub(super) struct SnapshotGate(Arc<Mutex<Vec<Weak<AtomicU64>>>>);
+pub(super) struct SnapshotGate(Arc<Mutex<Vec<Weak<Scan>>>>);
 
 impl SnapshotGate {
-    /// Closes the gate for all keys; it opens as the scan advances or ends.
-    pub(super) fn begin_scan(&self) -> ScanProgress {
-        let progress = Arc::new(AtomicU64::new(0));
-        self.scans().push(Arc::downgrade(&progress));
-        ScanProgress(progress)
+    /// Registers a scan. Call it before the scan's snapshot is taken.
+    pub(super) fn begin_scan(&self) -> RunningScan {
+        let scan = Arc::new(Scan {
+            began: Instant::now(),
+            progress: AtomicU64::new(0),
+            is_released: AtomicBool::new(false),
+            snapshot: OnceLock::new(),
+            saved: OnceLock::new(),
+            saving: Mutex::default(),
+        });
+        self.lock().push(Arc::downgrade(&scan));
+        RunningScan(scan)
     }
 
-    /// Keys before this point may be changed on Kiwi; none if all may.
-    pub(super) fn open_below(&self) -> Option<Point> {
-        let mut scans = self.scans();
-        scans.retain(|progress| progress.strong_count() > 0);
-        scans.iter().filter_map(Weak::upgrade).map(|progress| Point(progress.load(Ordering::Acquire))).min()
+    pub(super) fn scans(&self) -> Vec<Arc<Scan>> {
+        let mut scans = self.lock();
+        scans.retain(|scan| scan.strong_count() > 0);
+        scans.iter().filter_map(Weak::upgrade).collect()
     }
 
-    fn scans(&self) -> std::sync::MutexGuard<'_, Vec<Weak<AtomicU64>>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Scan>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The position of a scan. Dropping this unregisters the scan.
-pub(super) struct ScanProgress(Arc<AtomicU64>);
+/// What a scan shares with the write-behind worker.
+pub(super) struct Scan {
+    pub(super) began: Instant,
+    /// The point of the name that it has reached.
+    progress: AtomicU64,
+    is_released: AtomicBool,
+    pub(super) snapshot: OnceLock<SharedSnapshot>,
+    pub(super) saved: OnceLock<SavedValues>,
+    pub(super) saving: Mutex<Saving>,
+}
 
-impl ScanProgress {
-    /// Records that the scan has reached this name. Names under ids other than 0 all share the maximum point, so they
-    /// stay gated until the scan finishes.
+/// How far the worker has got with saving values for a scan.
+#[derive(Default)]
+pub(super) struct Saving {
+    /// The keys that take more than one round.
+    pub(super) unfinished: HashMap<Vec<u8>, Within>,
+    /// For saving all keys, before Kiwi is emptied.
+    pub(super) cursor: RemoteCursor,
+    pub(super) has_failed: bool,
+}
+
+impl Scan {
+    /// Whether the scan has yet to read this key. Names under ids other than 0 all share the maximum point, so it
+    /// passes none of them.
+    pub(super) fn is_before(&self, name: &[u8]) -> bool {
+        !self.is_released() && place_point(name).0 >= self.progress.load(Ordering::Acquire)
+    }
+
+    /// Records that the scan needs nothing more from Kiwi.
+    pub(super) fn release(&self) {
+        self.is_released.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.is_released.load(Ordering::Acquire)
+    }
+}
+
+/// Dropping this ends the scan.
+pub(super) struct RunningScan(pub(super) Arc<Scan>);
+
+impl RunningScan {
     pub(super) fn advance_to(&self, name: &[u8]) {
-        self.0.store(place_point(name).0, Ordering::Release);
+        self.0.progress.store(place_point(name).0, Ordering::Release);
+    }
+}
+
+impl Drop for RunningScan {
+    fn drop(&mut self) {
+        self.0.release();
     }
 }

@@ -1,8 +1,7 @@
 //! The values of a snapshot scan, at one position while writes go on.
 //!
 //! The index is pinned by a RocksDB snapshot. Values on Kiwi are fetched when the scan reaches them, many at a
-//! time; until the scan has passed a key, nothing of that key is changed on Kiwi
-//! ([`SnapshotGate`]).
+//! time. A flush that changes them before then saves them first ([`SnapshotGate`]).
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -16,8 +15,9 @@ use tokio::runtime::Handle;
 
 use super::connection_state::{LossReport, missing_value_message};
 use super::fetcher::Fetcher;
-use super::snapshot_gate::{ScanProgress, SnapshotGate};
+use super::snapshot_gate::{RunningScan, SnapshotGate};
 use crate::embedded::EmbeddedAdapter;
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
@@ -31,7 +31,7 @@ pub(super) struct SnapshotValues {
     index: Arc<EmbeddedAdapter>,
     fetcher: Fetcher,
     runtime: Handle,
-    progress: RefCell<Option<ScanProgress>>,
+    scan: RefCell<Option<RunningScan>>,
     losses: LossReport,
     /// The generation being scanned.
     store: Arc<Store>,
@@ -51,7 +51,7 @@ impl SnapshotValues {
             index: Arc::clone(index),
             fetcher: fetcher.clone(),
             runtime: runtime.clone(),
-            progress: RefCell::new(Some(gate.begin_scan())),
+            scan: RefCell::new(Some(gate.begin_scan())),
             losses: losses.clone(),
             store: index.store(),
             prefetched: RefCell::default(),
@@ -61,6 +61,12 @@ impl SnapshotValues {
     /// Whether the generation being scanned has been replaced.
     pub(super) fn is_replaced(&self) -> bool {
         !Arc::ptr_eq(&self.store, &self.index.store())
+    }
+
+    /// Ask after Kiwi: a value is saved before it is changed there.
+    fn saved(&self, id: &ValueId, pointer: ValuePointer) -> Result<Option<Bytes>, StorageError> {
+        let scan = self.scan.borrow();
+        scan.as_ref().and_then(|scan| scan.0.saved.get()).map_or(Ok(None), |saved| saved.get(id, pointer))
     }
 
     fn fetch(&self, id: &ValueId, pointer: ValuePointer, next: &Readahead<'_>) -> Outcome<Bytes> {
@@ -78,11 +84,14 @@ impl SnapshotValues {
                     last = None;
                     let mut prefetched = self.prefetched.borrow_mut();
                     prefetched.clear();
-                    for ((id, pointer), value) in found {
+                    for ((id, pointer), mut value) in found {
+                        if value.is_none() {
+                            value = self.saved(&id, pointer)?;
+                        }
                         if value.is_none() && !self.is_replaced() {
                             self.losses.note(&id);
                         }
-                        // A repaired value is in the cache. This scan keeps it from being written to Kiwi.
+                        // A repaired value is in the cache before it is written to Kiwi.
                         if let Some(value) = value.or_else(|| self.fetcher.cache().peek(&id, pointer)) {
                             prefetched.insert(id, (pointer, value));
                         }
@@ -127,14 +136,20 @@ impl RemoteValues for SnapshotValues {
         false
     }
 
+    fn scan_began(&self, snapshot: &SharedSnapshot) {
+        if let Some(scan) = &*self.scan.borrow() {
+            scan.0.snapshot.get_or_init(|| snapshot.clone());
+        }
+    }
+
     fn scan_reached(&self, key: &[u8]) {
-        if let Some(progress) = &*self.progress.borrow() {
-            progress.advance_to(key);
+        if let Some(scan) = &*self.scan.borrow() {
+            scan.advance_to(key);
         }
     }
 
     fn scan_ended(&self) {
-        self.progress.take();
+        self.scan.take();
     }
 }
 

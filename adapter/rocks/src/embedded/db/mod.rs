@@ -8,6 +8,7 @@
 //! | [`commit`] | committing: batches, buffered records, and when both become visible |
 //! | [`databases`], [`names`] | database ids, and the stored names of keys |
 //! | [`state`] | the state record: position, clock, counts |
+//! | [`shared_snapshot`] | a snapshot that owns its store |
 //! | [`commit_lock`] | the lock under which runs become visible |
 //! | [`locks`] | waiting for a lock without holding up the runtime |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
@@ -43,17 +44,18 @@ pub(crate) mod locks;
 mod merge;
 pub(crate) mod multi_get;
 pub(crate) mod names;
-mod options;
+pub(crate) mod options;
 pub(crate) mod record;
 mod record_cache;
 mod records;
-mod removal;
+pub(crate) mod removal;
 pub(crate) mod row;
 mod row_cache;
 pub(crate) mod rows;
 pub(crate) mod scan;
 pub(crate) mod scan_cache;
 pub(crate) mod schema;
+pub(crate) mod shared_snapshot;
 pub(crate) mod state;
 pub(crate) mod store;
 pub(crate) mod tombstones;

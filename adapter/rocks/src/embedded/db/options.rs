@@ -52,6 +52,26 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
     options
 }
 
+/// The options of a temporary database with few readers. It takes about 10 MiB of memory.
+pub(crate) fn temporary() -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&Cache::new_lru_cache(2 << 20));
+    table.set_bloom_filter(FILTER_BITS, false);
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(4 << 20);
+    options.set_max_bytes_for_level_base(16 << 20);
+    options.set_compression_type(DBCompressionType::Lz4);
+    options.set_max_open_files(FILES_PER_SHARD as i32);
+    options.set_table_cache_num_shard_bits(0);
+    options.set_info_logger(info_log::logger());
+    options
+}
+
 fn table_cache_shard_bits(open_files: usize) -> i32 {
     (open_files / FILES_PER_SHARD).max(1).ilog2().min(MAX_SHARD_BITS) as i32
 }

@@ -27,7 +27,7 @@ impl Drop for Removal {
         }
         if let Err(error) = fs::remove_dir_all(&self.dir) {
             // It is a leftover now; the next start tries again.
-            tracing::warn!(directory = %self.dir.display(), %error, "cannot remove a replaced generation of the data");
+            tracing::warn!(directory = %self.dir.display(), %error, "cannot remove a database that is no longer used");
         }
     }
 }

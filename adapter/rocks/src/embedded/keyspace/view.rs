@@ -28,6 +28,7 @@ use crate::embedded::db::scan_cache::CommitCount;
 use crate::embedded::db::schema::{
     Family, KeyBuf, Record, deadline_key, meta_key, split_deadline, version_range,
 };
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
@@ -71,6 +72,8 @@ enum Isolation<'s> {
     Detached(Box<Detached<'s>>),
     /// A snapshot with everything, taken by the first look-up.
     Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
+    /// A snapshot for reading all content.
+    Walk(&'s SharedSnapshot),
 }
 
 struct Detached<'s> {
@@ -86,7 +89,6 @@ pub(crate) struct StoreReader<'s> {
     remote: Option<&'s dyn RemoteValues>,
     /// Used unless the view has a snapshot.
     on_miss: OnMiss<'s>,
-    is_walk: bool,
     isolation: Isolation<'s>,
     pace: ViewBudget,
     spent: Cell<u64>,
@@ -98,15 +100,7 @@ pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
 impl<'s> View<'s> {
     fn isolated(store: &'s Store, now_ms: u64, pace: ViewBudget, isolation: Isolation<'s>) -> Self {
         Self::over(
-            StoreReader {
-                store,
-                remote: None,
-                on_miss: None,
-                is_walk: false,
-                isolation,
-                pace,
-                spent: Cell::new(0),
-            },
+            StoreReader { store, remote: None, on_miss: None, isolation, pace, spent: Cell::new(0) },
             now_ms,
         )
     }
@@ -204,10 +198,8 @@ impl<'s> View<'s> {
 
     /// A fixed view for reading all content. Its clock is 0, so that it includes the expired keys which the log has not
     /// removed yet.
-    pub(crate) fn for_walk(store: &'s Store) -> Self {
-        let mut view = Self::fixed(store, 0);
-        view.source.is_walk = true;
-        view
+    pub(crate) fn for_walk(snapshot: &'s SharedSnapshot) -> Self {
+        Self::isolated(snapshot.store(), 0, ViewBudget::Unhurried, Isolation::Walk(snapshot))
     }
 
     /// The rows as of the last time that the buffer was written. The view has no valid state.
@@ -255,6 +247,7 @@ impl<'s> StoreReader<'s> {
             Isolation::SingleLookup { used, .. } if used.replace(true) => Err(Stop::Pending),
             Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => Ok(None),
             Isolation::Detached(detached) => Ok(Some((&detached.snapshot, &detached.state))),
+            Isolation::Walk(snapshot) => Ok(Some((snapshot.rows(), snapshot.state()))),
             Isolation::Snapshot(cell) => {
                 let pinned = match cell.get() {
                     Some(pinned) => pinned,
@@ -339,7 +332,7 @@ impl Reader for StoreReader<'_> {
                 None if family == Family::Meta => return Err(Stop::Pending),
                 None => {}
             },
-            (Isolation::Snapshot(_), _) => {}
+            (Isolation::Snapshot(_) | Isolation::Walk(_), _) => {}
         }
         let found = match self.snapshot()? {
             Some((snapshot, _)) => self.store.get(Some(snapshot), family, key, decode)?,
@@ -376,9 +369,9 @@ impl Reader for StoreReader<'_> {
     ) -> Outcome<Flow> {
         let scan = Scan { family, range, direction };
         match (&self.isolation, family) {
-            (Isolation::Snapshot(_), _) => {
+            (Isolation::Snapshot(_) | Isolation::Walk(_), _) => {
                 let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
-                if self.is_walk && family == Family::Meta && direction == Direction::Forward {
+                if self.is_walk() && family == Family::Meta && direction == Direction::Forward {
                     return walk::scan_records(self.store, snapshot, range, visit);
                 }
                 self.store.scan(&scan, std::iter::empty(), ScanBase::Stored(snapshot), visit)
@@ -417,7 +410,7 @@ impl Reader for StoreReader<'_> {
     }
 
     fn is_walk(&self) -> bool {
-        self.is_walk
+        matches!(self.isolation, Isolation::Walk(_))
     }
 
     fn is_loading(&self) -> bool {
@@ -429,7 +422,7 @@ impl Reader for StoreReader<'_> {
     }
 
     fn archived(&self, value: &RemoteValue) -> Outcome<Option<bytes::Bytes>> {
-        let Some((snapshot, _)) = self.snapshot()?.filter(|_| self.is_walk) else { return Ok(None) };
+        let Some((snapshot, _)) = self.snapshot()?.filter(|_| self.is_walk()) else { return Ok(None) };
         Ok(self.store.archived(Some(snapshot), value)?)
     }
 

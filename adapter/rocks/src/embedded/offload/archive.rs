@@ -70,7 +70,7 @@ pub(super) struct Slot<'a> {
 
 impl<'a> Slot<'a> {
     /// The key in the archive.
-    fn encode(self) -> KeyBuf {
+    pub(super) fn encode(self) -> KeyBuf {
         let row = if self.family == Family::Meta { &[] } else { self.row };
         let length = (self.name.len() as u32).to_be_bytes();
         join(&[PREFIX, &meta_key(self.name), &[self.family as u8], row, &length])

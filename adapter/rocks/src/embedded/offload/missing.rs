@@ -9,8 +9,9 @@ use super::dirty_log::{DirtyParts, DirtySet};
 use super::placement::Placement;
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, join, meta_key, split_meta_key, version_start};
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage_error;
+use crate::embedded::error::{storage, storage_error};
 use crate::embedded::keyspace::members::{Row, rows_of};
 use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
@@ -40,11 +41,13 @@ pub(crate) struct RemoteKeys {
     pub(crate) next: Option<Vec<u8>>,
 }
 
+/// The content of an unfinished key, and its last row so far.
+pub(crate) type Within = (ContentId, KeyBuf);
+
 /// A position in a scan of all remote values. The default is the beginning.
 #[derive(Default)]
 pub(crate) struct RemoteCursor {
-    /// The unfinished key, and its last row so far.
-    within: Option<(ContentId, KeyBuf)>,
+    within: Option<Within>,
     /// The smallest meta key that has not been begun.
     next: KeyBuf,
 }
@@ -78,7 +81,54 @@ impl Search {
     /// Charges one row to the budget and returns whether the search may continue.
     fn goes_on(&mut self) -> bool {
         self.places = self.places.saturating_sub(1);
-        self.places > 0 && self.bytes > 0 && self.entries.len() < self.values
+        !self.is_full()
+    }
+
+    fn is_full(&self) -> bool {
+        self.places == 0 || self.bytes == 0 || self.entries.len() >= self.values
+    }
+
+    /// The last value, if it has filled the search and its key may have more.
+    fn stopped_within(&self) -> Option<Within> {
+        self.entries.last().filter(|_| self.is_full())?.need.0.in_content()
+    }
+}
+
+/// The remote values of several keys, limited to one fetch round.
+pub(crate) struct Round(Search);
+
+impl Round {
+    pub(crate) fn new() -> Self {
+        Self(Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX))
+    }
+
+    /// Adds the values of a key, or those after `within`. Returns where it has stopped, if the key may have more. The
+    /// round must not be full.
+    pub(crate) fn add_key(
+        &mut self,
+        snapshot: &SharedSnapshot,
+        key: &[u8],
+        within: Option<&Within>,
+    ) -> Result<Option<Within>, StorageError> {
+        let (store, rows, place) = (snapshot.store(), snapshot.rows(), meta_key(key));
+        if let Some((content, after)) = within {
+            store.search(rows, content, Some(after), &mut self.0)?;
+        } else if let Some(record) = storage(store.get(Some(rows), Family::Meta, &place, <[u8]>::to_vec))? {
+            store.search_key(rows, &place, &record, &mut self.0)?;
+        }
+        Ok(self.0.stopped_within())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.entries.len()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.is_full()
+    }
+
+    pub(crate) fn into_values(self) -> Vec<RemoteValue> {
+        self.0.entries.into_iter().map(|entry| entry.need).collect()
     }
 }
 
@@ -204,29 +254,34 @@ impl Store {
         &self,
         from: &RemoteCursor,
     ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
-        let (snapshot, mut found) = (self.snapshot()?.0, Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX));
+        self.remote_values_at(&self.snapshot()?.0, from)
+    }
+
+    /// Like `remote_values_from`, in a given snapshot.
+    pub(crate) fn remote_values_at(
+        &self,
+        snapshot: &Snapshot<'_>,
+        from: &RemoteCursor,
+    ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
+        let mut found = Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX);
         if let Some((content, after)) = &from.within {
             let version = |record: &[u8]| Record::decode(record).ok()?.0.version;
-            let version = self.get(Some(&snapshot), Family::Meta, &meta_key(&content.key), version);
+            let version = self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), version);
             // The rows may belong to another key by now.
             if version.map_err(storage_error)?.flatten() == Some(content.version) {
-                self.search(&snapshot, content, Some(after), &mut found)?;
+                self.search(snapshot, content, Some(after), &mut found)?;
             }
         }
         let mut next = from.next.clone();
         let mut cursor =
-            self.cursor(Some(&snapshot), Family::Meta, &KeyRange::from(next.clone()), Direction::Forward)?;
+            self.cursor(Some(snapshot), Family::Meta, &KeyRange::from(next.clone()), Direction::Forward)?;
         for _ in 0..PAGE_KEYS {
             let Some((at, record)) = cursor.item().filter(|_| found.goes_on()) else { break };
-            self.search_key(&snapshot, at, record, &mut found)?;
+            self.search_key(snapshot, at, record, &mut found)?;
             next = join(&[at, &[0]]);
             cursor.advance()?;
         }
-        let within = if found.goes_on() {
-            None
-        } else {
-            found.entries.last().and_then(|last| last.need.0.in_content())
-        };
+        let within = found.stopped_within();
         let rest = (within.is_some() || cursor.item().is_some()).then_some(RemoteCursor { within, next });
         Ok((found.entries.into_iter().map(|entry| entry.need).collect(), rest))
     }

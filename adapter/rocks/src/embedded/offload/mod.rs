@@ -17,6 +17,7 @@
 //! | [`evict`] | replacing flushed values by pointers |
 //! | [`edits`] | exchanging values and pointers, in rows and in records |
 //! | [`archive`], [`prune`] | the copies of evicted values that make a checkpoint complete, and their removal |
+//! | [`saved`] | old values that a scan still needs |
 //! | [`worker_state`] | the durable state of the write-behind worker |
 
 pub(crate) mod archive;
@@ -28,5 +29,6 @@ pub(crate) mod missing;
 pub(crate) mod placement;
 pub(crate) mod prune;
 pub(crate) mod remote;
+pub(crate) mod saved;
 pub(crate) mod value_ref;
 pub(crate) mod worker_state;

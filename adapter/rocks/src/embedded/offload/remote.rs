@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::embedded::db::schema::{
     Family, KeyBuf, Record, member_key, meta_key, place_key, split_member_key, split_place_key,
 };
+use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::error::damaged;
 use crate::embedded::offload::value_ref::ValuePointer;
 
@@ -110,6 +111,9 @@ pub(crate) trait RemoteValues {
 
     /// Whether a scan that has found a missing value should continue to collect more. Called at every step.
     fn keep_looking(&self) -> bool;
+
+    /// Reports the snapshot that a scan reads.
+    fn scan_began(&self, _snapshot: &SharedSnapshot) {}
 
     /// Reports the progress of a full scan in hash order.
     fn scan_reached(&self, _key: &[u8]) {}

@@ -17,7 +17,7 @@ pub(super) enum FlushError {
     Check(RequestError),
     #[error(transparent)]
     Store(#[from] StorageError),
-    /// A snapshot scan blocks all remaining changes.
+    /// Kiwi is to be emptied, but not all values are saved for a snapshot scan yet.
     #[error("a snapshot is being created")]
     Gated,
     /// These keys do not hold what was flushed to them. No request is in flight.

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use adapter_api::error::StorageError;
 use adapter_api::failpoint;
-use adapter_api::keyspace::Point;
 use bytes::Bytes;
 
 use super::error::FlushError;
@@ -25,6 +24,7 @@ use crate::kiwi::client::Request;
 use crate::kiwi::connection_state::missing_value_message;
 use crate::kiwi::lineage::Lineage;
 use crate::kiwi::ownership;
+use crate::kiwi::snapshot_gate::Scan;
 
 /// Bytes per second that even a busy Kiwi writes. It may be silent for as long as a flush takes at this rate.
 const SLOWEST_RATE: f64 = (16 << 20) as f64;
@@ -68,10 +68,11 @@ impl Worker {
         session: &mut Session,
     ) -> Result<Flushed, FlushError> {
         let (began, state) = (Instant::now(), &mut store.worker_state()?);
-        let open_below = self.gate.open_below();
+        // A scan that begins later points to nothing that this batch changes.
+        let scans = self.gate.scans();
         let (cleared, keys) = (batch.dirty.cleared, batch.dirty.keys.len());
         if cleared || state.awaits_refill() {
-            if open_below.is_some() {
+            if !self.save_all(store, &scans)? {
                 return Err(FlushError::Gated);
             }
             record_in_flight(store, state)?;
@@ -84,12 +85,9 @@ impl Worker {
         self.update_lineage(state, &mut session.lineage)?;
         failpoint::reached("flush-cut");
         session.budget.earn(Instant::now(), self.control.written_bytes.swap(0, Ordering::Relaxed));
-        let plan = self.plan(batch, state, open_below, &mut session.budget)?;
+        let plan = self.plan(batch, state, &scans, &mut session.budget)?;
         // Changes that are held back go to the end of the dirty log, so that they delay no others.
         let is_held = plan.jobs.is_empty() && !plan.remaining.is_empty();
-        if is_held && plan.throttled == 0 && plan.renewals.is_empty() {
-            return Err(FlushError::Gated);
-        }
         let held_names = is_held.then(|| plan.remaining.count());
         let (name_bytes, is_delayed) =
             (plan.name_bytes(), state.refill.is_none() && !plan.has_unfinished_key());
@@ -155,17 +153,17 @@ impl Worker {
         &self,
         batch: &FlushBatch<'_>,
         state: &mut WorkerState,
-        open_below: Option<Point>,
+        scans: &[Arc<Scan>],
         budget: &mut RewriteBudget,
     ) -> Result<Plan, FlushError> {
-        let is_gated = |key: &[u8]| open_below.is_some_and(|open_below| place_point(key) >= open_below);
         let fetch = |needs| self.fetch_for_plan(needs);
         let mut planner = Planner::new(batch, self.inline, budget, &fetch);
         // In the order of the index, so that look-ups and evictions visit each block once.
         let mut dirty = Vec::from_iter(&batch.dirty.keys);
         dirty.sort_by_cached_key(|&(key, _)| (place_point(key), key));
+        let held = self.save_keys(batch.store(), scans, dirty.iter().map(|(key, _)| &key[..]))?;
         for (key, parts) in dirty {
-            if planner.is_full() || is_gated(key) {
+            if planner.is_full() || held.contains(&key[..]) {
                 planner.defer(key, parts.clone());
             } else {
                 planner.add(key, self.settled_placement(batch, key)?, parts.clone())?;
@@ -173,14 +171,15 @@ impl Worker {
         }
         if let Some(Refill { emptied: true, from }) = state.refill.clone() {
             let (keys, mut next) = batch.keys_page(&from)?;
-            for (place, key) in keys {
-                if planner.is_full() || is_gated(&key) {
-                    next = Some(place);
+            let held = self.save_keys(batch.store(), scans, keys.iter().map(|(_, key)| &key[..]))?;
+            for (place, key) in &keys {
+                if planner.is_full() || held.contains(&key[..]) {
+                    next = Some(place.clone());
                     break;
                 }
                 self.control.refilled_keys.fetch_add(1, Ordering::Relaxed);
-                if !batch.dirty.keys.contains_key(&key) {
-                    planner.add(&key, self.settled_placement(batch, &key)?, DirtyParts::new())?;
+                if !batch.dirty.keys.contains_key(key) {
+                    planner.add(key, self.settled_placement(batch, key)?, DirtyParts::new())?;
                 }
             }
             state.refill = next.map(|from| Refill { emptied: true, from });

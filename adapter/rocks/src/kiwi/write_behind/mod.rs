@@ -22,6 +22,7 @@ mod plan;
 mod repair;
 mod restore;
 mod rewrite_budget;
+mod saving;
 mod send;
 mod take_over;
 mod worker;

@@ -34,8 +34,8 @@ use crate::kiwi::value_cache::ValueCache;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 /// A connection that has lasted this long resets the delay.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
-/// How often a closed snapshot gate is checked.
-const GATE_CHECK: Duration = Duration::from_millis(50);
+/// The pause after a flush that has held back all its changes.
+const HELD_PAUSE: Duration = Duration::from_millis(50);
 /// How often ownership is verified while idle.
 const IDLE_CHECK: Duration = Duration::from_secs(1);
 /// After this long without a request, the worker records that none is in flight. That costs two syncs.
@@ -179,7 +179,7 @@ impl Worker {
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
         let (mut verified_at, mut archiving) = (Instant::now(), Archiving::new());
-        let (mut gated_at, mut delay) = (None, None);
+        let mut delay = None;
         loop {
             let store = self.index.store();
             if self.is_stopping() {
@@ -212,12 +212,7 @@ impl Worker {
             if delay.is_some() {
                 continue;
             }
-            if gated_at.is_some() && gated_at == self.gate.open_below() {
-                // New commits do not open the gate.
-                archiving.turn = GATE_CHECK;
-                std::thread::sleep(GATE_CHECK);
-            } else if store.has_dirty() || store.worker_state()?.refill.is_some() {
-                gated_at = self.gate.open_below();
+            if store.has_dirty() || store.worker_state()?.refill.is_some() {
                 let began = Instant::now();
                 match self.flush(&store, &mut session) {
                     Err(FlushError::Gated) => {}
@@ -225,13 +220,12 @@ impl Worker {
                         // A Kiwi that was emptied or swapped is not repaired key by key.
                         self.verify_ownership()?;
                         self.repair_all(&store, &keys)?;
-                        gated_at = None;
                     }
                     flushed => {
                         let flushed = flushed?;
                         archiving.turn = began.elapsed();
                         self.follow_up(&store, &flushed, longest_wait)?;
-                        (gated_at, delay) = (None, flushed.delay);
+                        delay = flushed.delay;
                     }
                 }
             } else if self.is_detach_waiting() {
@@ -268,7 +262,7 @@ impl Worker {
             return Ok(());
         }
         // Every further change of the same key wakes the worker too.
-        std::thread::sleep(GATE_CHECK);
+        std::thread::sleep(HELD_PAUSE);
         self.idle(store, longest)
     }
 
