@@ -207,9 +207,14 @@ impl Record {
 
     /// The encoding, followed by the value of a short string or the body of a packed collection.
     pub(crate) fn encode(&self, value: Value<'_>) -> Vec<u8> {
+        self.encode_in(value, Vec::with_capacity)
+    }
+
+    /// Like `encode`, in the empty buffer that `buffer` returns for a capacity.
+    pub(crate) fn encode_in(&self, value: Value<'_>, buffer: impl FnOnce(usize) -> Vec<u8>) -> Vec<u8> {
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
         let is_inline = self.version.is_none() || self.is_packed;
-        let mut out = Vec::with_capacity(48 + value.len() as usize);
+        let mut out = buffer(48 + value.len() as usize);
         out.push(
             if self.is_extended { EXTENDED } else { self.kind.code() }
                 | flag(self.deadline.is_some(), DEADLINE_FLAG)

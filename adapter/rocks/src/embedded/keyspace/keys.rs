@@ -68,7 +68,8 @@ impl Txn<'_> {
         let bytes = if is_extended { new.bytes } else { 0 };
         let new = Record { revision: self.source.revision, is_extended, bytes, ..new };
         self.note_change(key, old, Some(new))?;
-        self.source.write(Family::Meta, &meta_key(key), new.encode(value), old.is_none())?;
+        let encoded = new.encode_in(value, |capacity| self.source.buffer(capacity));
+        self.source.write(Family::Meta, &meta_key(key), encoded, old.is_none())?;
         Ok(new)
     }
 

@@ -32,7 +32,7 @@ use speculative::{Speculated, Speculation};
 
 use crate::embedded::cold::OnMiss;
 use crate::embedded::db::effects::{Applied, Effect, Effects};
-use crate::embedded::db::row::RowKey;
+use crate::embedded::db::row::{RowKey, RowValue};
 use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
 use crate::embedded::db::state::STATE_KEY;
@@ -49,6 +49,8 @@ use crate::embedded::staging::StagedArguments;
 const SPILL_BYTES: usize = 16 * 1024 * 1024;
 /// Room for growth in a row that is edited in place, bytes.
 const SLACK: usize = 128;
+/// The bytes by which a reused buffer may be too large.
+const MAX_UNUSED: usize = 32;
 
 /// Which effects may be spilled to the store before the run is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,6 +122,8 @@ pub(crate) struct Overlay<'s> {
     mark: Option<Box<Savepoint>>,
     /// The sequence number of the latest savepoint.
     marks: u32,
+    /// The buffer of the last effect that was replaced. Unlike a new one, it is in the CPU's caches.
+    spare: Vec<u8>,
 }
 
 impl<'s> Overlay<'s> {
@@ -165,6 +169,7 @@ impl<'s> Overlay<'s> {
             spill_bytes: SPILL_BYTES,
             mark: None,
             marks: 0,
+            spare: Vec::new(),
         }
     }
 
@@ -233,7 +238,18 @@ impl<'s> Overlay<'s> {
             (self.bytes + bytes).saturating_sub(before.as_ref().map_or(0, |before| before.size(key)));
         if let Some(mark) = self.mark.as_mut().filter(|_| before.is_some() || bytes > 0) {
             mark.note(family, key, before);
+        } else if let Some(Effect { value: Some(RowValue::Long(buffer)), .. }) = before {
+            self.spare = buffer;
         }
+    }
+
+    /// An empty buffer for a row.
+    pub(crate) fn buffer(&mut self, capacity: usize) -> Vec<u8> {
+        if !(capacity..=capacity + MAX_UNUSED).contains(&self.spare.capacity()) {
+            return Vec::with_capacity(capacity);
+        }
+        self.spare.clear();
+        std::mem::take(&mut self.spare)
     }
 
     /// Changes a row that exists, in place.
@@ -427,6 +443,20 @@ impl<'s> Txn<'s> {
 mod tests {
     use super::*;
     use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn the_buffer_of_a_replaced_effect_is_reused_for_a_row_of_about_its_size() {
+        let (_dir, store) = new_store();
+        let capacity = |wanted| {
+            let mut overlay = Txn::begin(&store, None).source;
+            (0..2).for_each(|_| overlay.put(Family::Fields, version_start(1), vec![1; 100]).unwrap());
+            let buffer = overlay.buffer(wanted);
+            assert!(buffer.is_empty());
+            buffer.capacity()
+        };
+        assert_eq!(around(100 - MAX_UNUSED).map(capacity), [99 - MAX_UNUSED, 100, 100]);
+        assert_eq!(around(100).map(capacity), [100, 100, 101]);
+    }
 
     #[test]
     fn effects_are_spilled_from_the_threshold_and_stay_readable() {
