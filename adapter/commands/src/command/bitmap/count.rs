@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::chunks;
 use crate::command::arg::{int, is, meta_of};
 use crate::command::string::range::clip;
-use crate::command::{Call, recent, text};
+use crate::command::{Call, meter, recent, text};
 
 const BIT_ARGUMENT: Stop = Stop::text("ERR The bit argument must be 1 or 0.");
 /// A search often ends at once, so it reads only this much at first.
@@ -153,7 +153,7 @@ fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64)
         Flow::Continue(())
     };
     let (start, stop) = (first / 8, end.div_ceil(8));
-    let begins_short = keyspace.metered_version().is_none_or(|version| version >= WITH_CHEAPER_SEARCHES);
+    let begins_short = meter::allows_calls_of(keyspace, WITH_CHEAPER_SEARCHES);
     let middle = if begins_short { stop.min(start + FIRST_SEARCHED_BYTES) } else { stop };
     if chunks::visit(keyspace, key, start, middle, &mut search)?.is_continue() {
         let _ = chunks::visit(keyspace, key, middle, stop, &mut search)?;

@@ -49,6 +49,11 @@ pub(super) fn release(keyspace: &(impl Keyspace + ?Sized), len: usize) {
     let _ = keyspace.charge(Charge::Release(VALUE_OVERHEAD + len as u64));
 }
 
+/// Whether a command may make the calls that it makes from cluster version `since` on. See [`Keyspace::metered_version`].
+pub(super) fn allows_calls_of(keyspace: &dyn Keyspace, since: u16) -> bool {
+    keyspace.metered_version().is_none_or(|version| version >= since)
+}
+
 /// Returns `is_kept`, and releases the value if it is false. For the predicate of a filter.
 pub(super) fn retain(keyspace: &dyn Keyspace, value: &[u8], is_kept: bool) -> bool {
     if !is_kept {

@@ -26,14 +26,14 @@ impl Other<'_> {
         keyspace: &dyn Keyspace,
         members: &[&[u8]],
     ) -> Outcome<Vec<Option<f64>>> {
-        let points: Vec<Point> = members.iter().map(|member| Point::of(member)).collect();
-        let may_scan = keyspace.metered_version().is_none_or(|version| version >= WITH_CHEAPER_SEARCHES);
-        if !may_scan || !suits_scan(&points, self.len) {
+        let points = meter::allows_calls_of(keyspace, WITH_CHEAPER_SEARCHES)
+            .then(|| Vec::from_iter(members.iter().map(|member| Point::of(member))));
+        let Some(points) = points.filter(|points| suits_scan(points, self.len)) else {
             return gather(members.iter().map(|member| match self.kind {
                 Kind::Set => keyspace.set_has(self.key, member).map(|is_there| is_there.then_some(1.0)),
                 _ => keyspace.zset_score(self.key, member),
             }));
-        }
+        };
         let (mut scores, mut next) = (vec![None; members.len()], 0);
         let mut offer = |point: Point, element: &[u8], score: f64| {
             meter::release(keyspace, element.len());

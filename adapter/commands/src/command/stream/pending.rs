@@ -14,14 +14,14 @@ use super::id::{parse, parse_end, parse_start};
 use super::records::{Group, Pending};
 use crate::command::arg::{self, is};
 use crate::command::number::format_u64;
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// Pending entries per page of a scan.
 const PAGE: u64 = 256;
 
 /// Page sizes for finding `wanted` pending entries: a first page just large enough, then full pages.
 pub(super) fn page_sizes(keyspace: &dyn Keyspace, wanted: u64) -> impl Iterator<Item = u64> + use<> {
-    let is_short = keyspace.metered_version().is_none_or(|version| version >= WITH_SHORT_PAGES);
+    let is_short = meter::allows_calls_of(keyspace, WITH_SHORT_PAGES);
     let first = is_short.then(|| wanted.saturating_add(1).min(PAGE));
     first.into_iter().chain(std::iter::repeat(PAGE))
 }
