@@ -1,5 +1,5 @@
 //! Copy-on-write for snapshot scans: before a flush changes a key that a scan has not passed, the worker saves the values
-//! that the scan's snapshot points to. A flush therefore never waits for a scan's end, or for whoever reads its output.
+//! that the scan's snapshot points to. A flush therefore does not wait for the scan or its consumer.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, PoisonError};
