@@ -36,7 +36,12 @@ fn the_log_is_kept_for_an_absent_member_until_it_exceeds_the_data() {
     let away = cluster.leader();
     let others = [1, 2].map(|step| (away + step) % 3);
     fill(&mut cluster.connect(away), 0..24 * KEYS_PER_MIB, VALUE_BYTES);
-    (0..2).for_each(|_| write_and_snapshot(&cluster, &[0, 1, 2]));
+    let filled_at = cluster.status(away).unwrap().last_log;
+    // The log from before the absence counts too. Its size is sampled, so the number of rounds varies.
+    wait_for("the purge of the first writes", || {
+        write_and_snapshot(&cluster, &[0, 1, 2]);
+        others.iter().all(|node| cluster.status(*node).unwrap().purged >= filled_at)
+    });
     let left_at = cluster.status(away).unwrap().last_log;
     cluster.kill(away);
     for node in others {
