@@ -31,13 +31,13 @@ const CACHES: [(&str, &str); 3] = [
     ("storage.write_buffer_bytes", "4MiB"),
 ];
 const READS_IN_FLIGHT: Bound = Bound::AtLeast(16.0);
-/// `SET` is last, because it shortens the values.
+/// `SET` keeps the size of the values. Shorter ones would soon fit into the caches.
 const ROWS: [(&str, &str); 5] = [
     ("cold GET", "GET s:{r}"),
     ("cold MGET of four keys", "MGET s:{r} s:{other} s:{other} s:{other}"),
     ("cold APPEND", "APPEND s:{r} x"),
     ("cold HSET", "HSET h:{r} other {any}"),
-    ("cold SET", "SET s:{r} {any}"),
+    ("cold SET", "SET s:{r} {value}"),
 ];
 
 fn pids(cluster: &Cluster) -> Vec<u32> {
@@ -120,6 +120,7 @@ fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
     let (cluster, disks) = start_nodes(plan, count, &[]);
     let (_process, kvrocks, its_disk) = start_kvrocks(&cluster);
     for (round, (name, text)) in ROWS.into_iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
+        let text: &str = text.replace("{value}", &"w".repeat(VALUE_BYTES)).leak();
         let run = |system: &System, disk: &Disk| {
             settle(&[pids(&cluster), kvrocks.pids.clone()].concat());
             read_tables(cluster.dir());
