@@ -70,19 +70,16 @@ impl Hints {
         readers.load(store, self.rows(store)).await;
     }
 
-    /// Like `load`. Returns whether anything was loaded. Blocking.
+    /// Like `load`. Returns whether a file was read. Blocking.
     pub(super) fn load_now(&self, store: &Store, readers: &'static Readers, missed: Vec<Load>) -> bool {
-        let load = |loads: Vec<Load>| {
-            let count = loads.len();
-            readers.load_now(store, loads);
-            count
-        };
-        load(self.records(store, missed)) + load(self.rows(store)) > 0
+        readers.load_now(store, self.records(store, missed)) | readers.load_now(store, self.rows(store))
     }
 
+    /// Only the record cache is consulted. Trying the block cache first would repeat much of each load's work.
     fn records(&self, store: &Store, missed: Vec<Load>) -> Vec<Load> {
-        let records = self.parts.iter().map(|(place, _)| Load::Row(Family::Meta, place.clone()));
-        uncached(store, missed.into_iter().chain(records))
+        let places = self.parts.iter().map(|(place, _)| place).filter(|place| !store.holds_record(place));
+        distinct(missed.into_iter().chain(places.map(|place| Load::Row(Family::Meta, place.clone()))))
+            .collect()
     }
 
     fn rows(&self, store: &Store) -> Vec<Load> {
@@ -95,13 +92,16 @@ impl Hints {
 }
 
 fn uncached(store: &Store, loads: impl Iterator<Item = Load>) -> Vec<Load> {
+    distinct(loads).filter(|load| !load.is_cached(store)).collect()
+}
+
+fn distinct(loads: impl Iterator<Item = Load>) -> impl Iterator<Item = Load> {
     let mut seen = HashSet::new();
-    let mut is_first = |load: &Load| match load {
+    loads.filter(move |load| match load {
         Load::Row(family, key) => seen.insert((*family, key.clone())),
         Load::Range { family, range, .. } => seen.insert((*family, range.lower.clone())),
         Load::Ranked { .. } => true,
-    };
-    loads.filter(|load| is_first(load) && !load.is_cached(store)).collect()
+    })
 }
 
 /// What holds a part of a key, unless the record does.

@@ -35,7 +35,7 @@ pub(crate) struct Waiting {
 
 #[derive(Default)]
 struct Queue {
-    /// The log indexes of those whose loads have started. Each then tells whether anything was missing.
+    /// The log indexes of those whose loads have started. Each then tells whether it has read from a slow disk.
     started: VecDeque<(u64, Receiver<bool>)>,
     /// The later ones, with their log indexes.
     batches: VecDeque<(u64, Batch)>,
@@ -73,6 +73,7 @@ impl Waiting {
                 let mut hints = Hints::default();
                 hints.add_batch(&store, &batch);
                 hints.take(window(&store) / MAX_STARTED).load_now(&store, &FOR_RUNS, Vec::new())
+                    && store.disk.is_slow()
             });
             queue.started.push_back((index, ended));
         } else if queue.bytes + batch.raw().len() <= MAX_WAITING_BYTES {

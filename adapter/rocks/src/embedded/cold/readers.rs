@@ -1,6 +1,6 @@
 //! The threads that run loads. RocksDB's `MultiGet` would need io_uring to overlap reads.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 
 use adapter_api::blocking;
@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::Load;
 use super::pool::{Job, Pool};
+use crate::embedded::db::disk::blocks_read;
 use crate::embedded::db::store::Store;
 
 /// For applying the log, which clients' reads must not hold up.
@@ -26,6 +27,7 @@ struct Request<S> {
     store: Arc<Store>,
     loads: Vec<Load>,
     next: AtomicUsize,
+    has_read_file: Arc<AtomicBool>,
     /// Dropping it wakes the caller. It is declared last, so that the caller may then close the store.
     _done: S,
 }
@@ -42,15 +44,16 @@ impl Readers {
         let _ = ended.await;
     }
 
-    /// Like `load`. Blocking.
-    pub(super) fn load_now(&'static self, store: &Store, loads: Vec<Load>) {
+    /// Like `load`. Returns whether a file was read. Blocking.
+    pub(super) fn load_now(&'static self, store: &Store, loads: Vec<Load>) -> bool {
         match &loads[..] {
-            [] => {}
-            [only] => drop(blocking(|| only.run(store))),
+            [] => false,
+            [only] => blocking(|| reads_file(store, only)),
             _ => blocking(|| {
                 let (done, ended) = mpsc::channel::<()>();
-                self.start(store, loads, done);
+                let has_read_file = self.start(store, loads, done);
                 let _ = ended.recv();
+                has_read_file.load(Ordering::Relaxed)
             }),
         }
     }
@@ -65,17 +68,33 @@ impl Readers {
         ended
     }
 
-    fn start(&'static self, store: &Store, loads: Vec<Load>, done: impl Send + Sync + 'static) {
-        let Some(store) = store.handle() else { return };
+    fn start(
+        &'static self,
+        store: &Store,
+        loads: Vec<Load>,
+        done: impl Send + Sync + 'static,
+    ) -> Arc<AtomicBool> {
+        let found = Arc::<AtomicBool>::default();
+        let Some(store) = store.handle() else { return found };
         let threads = loads.len().min(self.threads_per_request);
-        let request = Arc::new(Request { store, loads, next: AtomicUsize::new(0), _done: done });
+        let has_read_file = Arc::clone(&found);
+        let request =
+            Arc::new(Request { store, loads, next: AtomicUsize::new(0), has_read_file, _done: done });
         let jobs = std::iter::repeat_n(request, threads).map(|request| -> Job {
             Box::new(move || {
                 while let Some(load) = request.loads.get(request.next.fetch_add(1, Ordering::Relaxed)) {
-                    let _ = load.run(&request.store);
+                    request.has_read_file.fetch_or(reads_file(&request.store, load), Ordering::Relaxed);
                 }
             })
         });
         self.pool.submit(jobs.collect());
+        found
     }
+}
+
+/// Runs a load, and returns whether it has read a file.
+fn reads_file(store: &Store, load: &Load) -> bool {
+    let before = blocks_read();
+    let _ = load.run(store);
+    blocks_read() != before
 }

@@ -40,6 +40,11 @@ pub(crate) fn thread_count(metric: PerfMetric) -> u64 {
     CONTEXT.with(|context| context.metric(metric))
 }
 
+/// The blocks that this thread has read from table files.
+pub(crate) fn blocks_read() -> u64 {
+    thread_count(PerfMetric::BlockReadCount)
+}
+
 /// The look-ups and scans that have read a table file.
 pub(crate) fn file_reads() -> u64 {
     FILE_READS.load(Relaxed)
@@ -70,10 +75,10 @@ impl Disk {
 
     /// Runs a read of RocksDB.
     pub(super) fn observe<T>(&self, read: impl FnOnce() -> T) -> T {
-        let (blocks, observes) = (thread_count(PerfMetric::BlockReadCount), OBSERVES.get());
+        let (blocks, observes) = (blocks_read(), OBSERVES.get());
         let sleeps = (observes > 0).then(thread_sleeps);
         let result = read();
-        if thread_count(PerfMetric::BlockReadCount) == blocks {
+        if blocks_read() == blocks {
             OBSERVES.set(observes.saturating_sub(1));
             return result;
         }

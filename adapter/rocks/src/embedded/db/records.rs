@@ -50,6 +50,11 @@ impl Store {
         Ok(record.as_deref().map(decode))
     }
 
+    /// Whether a record, or its absence, is buffered or cached.
+    pub(crate) fn holds_record(&self, place: &[u8]) -> bool {
+        self.records().get(place).is_some()
+    }
+
     /// Locks the record cache for reading.
     pub(super) fn records(&self) -> RwLockReadGuard<'_, RecordCache> {
         self.records.read().unwrap_or_else(PoisonError::into_inner)

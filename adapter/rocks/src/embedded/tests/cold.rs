@@ -6,12 +6,11 @@ use bytes::Bytes;
 use conf::Storage;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use rocksdb::perf::PerfMetric;
 use tempfile::TempDir;
 
 use super::{MIB, position, setup, wait};
 use crate::embedded::EmbeddedAdapter;
-use crate::embedded::db::disk::thread_count;
+use crate::embedded::db::disk::blocks_read;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf};
 
@@ -42,9 +41,9 @@ fn batch(calls: impl IntoIterator<Item = Vec<Bytes>>) -> Batch {
 
 /// The blocks that `work` reads from files on the calling thread.
 fn own_reads(work: impl FnOnce()) -> u64 {
-    let before = thread_count(PerfMetric::BlockReadCount);
+    let before = blocks_read();
     work();
-    thread_count(PerfMetric::BlockReadCount) - before
+    blocks_read() - before
 }
 
 impl Pair {
