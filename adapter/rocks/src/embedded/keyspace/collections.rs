@@ -131,6 +131,14 @@ impl<'s> Txn<'s> {
             set.record =
                 Record { version: Some(set.version), len: 0, bytes: 0, ranked: 0, head: MIDDLE, ..old };
             kept.iter().try_for_each(|(member, score)| self.set_score(&mut set, member, None, *score))?;
+        } else if set.packed.is_none() && !set.record.has_score_rows() {
+            members.iter().try_for_each(|(member, _)| self.remove_element(&mut set, member, SCORE))?;
+            let entry = |at: usize| score_entry(members[at].1, &members[at].0);
+            // The members may come in either order.
+            let last = members.len() - 1;
+            let is_ascending = last == 0 || entry(0) < entry(last);
+            self.tree(&mut set)
+                .remove_range(members.len(), |at| entry(if is_ascending { at } else { last - at }))?;
         } else {
             members.iter().try_for_each(|(member, score)| self.unset_score(&mut set, member, *score))?;
         }

@@ -2,6 +2,8 @@
 
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, Order, ScoreStart};
 use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 
 use super::{commit, new_store};
 use crate::embedded::db::row::RowKey;
@@ -69,6 +71,31 @@ fn a_sorted_set_is_rebuilt_only_if_the_smaller_part_stays() {
             store.lock_and_drain().unwrap();
             assert_holds(&Txn::begin(&store, None), &all, &kept);
         }
+    }
+}
+
+#[test]
+fn ranges_leave_a_tree_one_leaf_at_a_time() {
+    let (_dir, store) = new_store();
+    // Long members give the tree several levels.
+    let all: Vec<(Bytes, f64)> = (0..2000).map(|n| (format!("{n:0100}").into(), (n / 500) as f64)).collect();
+    commit(&store, |txn| {
+        txn.set_order(Order::Natural);
+        all.iter().try_for_each(|(member, score)| txn.zset_put(b"z", member, *score).map(drop))?;
+        txn.set_deadline(b"z", Some(99))
+    });
+    let (mut kept, mut rng) = (all.clone(), StdRng::seed_from_u64(1));
+    for direction in [Direction::Forward, Direction::Backward].into_iter().cycle() {
+        let count = rng.random_range(1..=kept.len().div_ceil(3));
+        let start = rng.random_range(0..=kept.len() - count);
+        let removed: Vec<_> = direction.iterate(kept.drain(start..start + count)).collect();
+        commit(&store, |txn| txn.zset_remove_range(b"z", &removed));
+        let txn = Txn::begin(&store, None);
+        if kept.is_empty() {
+            return assert!(txn.meta(b"z").unwrap().is_none());
+        }
+        assert_holds(&txn, &all, &kept);
+        assert!((0..).zip(&kept).all(|(rank, at)| txn.zset_select(b"z", rank).unwrap().as_ref() == Some(at)));
     }
 }
 

@@ -3,10 +3,10 @@
 use adapter_api::error::Outcome;
 use smallvec::SmallVec;
 
-use super::{Child, HEADER, MAX_LEVELS, ROOT, Tree, child_for, entries, is_leaf};
+use super::{Child, HEADER, MAX_LEVELS, ROOT, Step, Tree, child_for, entries, is_leaf};
 use crate::embedded::db::entries::{self as codec, Entries, Entry, Malformed};
 use crate::embedded::db::row::compare;
-use crate::embedded::db::schema::{Family, Record, place_key};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, place_key};
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::txn::Overlay;
 
@@ -46,6 +46,11 @@ fn count(page: &[u8]) -> Result<u64, Malformed> {
     let of =
         |entry: Entry<'_>| if is_leaf(page) { Ok(1) } else { Child::of(&entry).map(|child| child.count) };
     entries(page).map(|entry| of(entry?)).sum()
+}
+
+/// The entry of a key that must be in a leaf.
+fn find<'p>(leaf: &'p [u8], key: &[u8]) -> Outcome<Entry<'p>> {
+    entries(leaf).with_key(key)?.ok_or_else(|| damaged("the tree of a sorted set"))
 }
 
 /// Moves the upper half of a page to a new one. Returns the separator and that page.
@@ -90,9 +95,42 @@ impl TreeMut<'_, '_> {
 
     /// Removes a key that is in the tree.
     pub(in crate::embedded::keyspace) fn remove(&mut self, key: &[u8]) -> Outcome<()> {
-        self.change(key, -1, |leaf| {
-            let entry = entries(leaf).with_key(key)?.ok_or_else(|| damaged("the tree of a sorted set"))?;
-            leaf.drain(entry.span());
+        self.remove_from_leaf(key, 1)
+    }
+
+    /// Removes `count` consecutive keys, one leaf at a time. `key` gives each of them, counted from the lowest.
+    pub(in crate::embedded::keyspace) fn remove_range(
+        &mut self,
+        count: usize,
+        key: impl Fn(usize) -> KeyBuf,
+    ) -> Outcome<()> {
+        let mut done = 0;
+        while done < count {
+            let first = key(done);
+            let rest = if done + 1 < count { self.rest_of_leaf(&first)? } else { 1 };
+            let step = rest.min(count - done);
+            self.remove_from_leaf(&first, step)?;
+            done += step;
+        }
+        Ok(())
+    }
+
+    /// The number of keys from one that is in the tree to the end of its leaf.
+    fn rest_of_leaf(&self, key: &[u8]) -> Outcome<usize> {
+        Tree { source: &*self.overlay, version: self.version }.descend(|page| {
+            Ok(if is_leaf(page) {
+                Step::Found(Entries::from(page, find(page, key)?.start).count())
+            } else {
+                Step::Down(Child::of(&child_for(page, key, |_| Ok(()))?)?.id)
+            })
+        })
+    }
+
+    fn remove_from_leaf(&mut self, first: &[u8], count: usize) -> Outcome<()> {
+        self.change(first, -(count as i64), |leaf| {
+            let start = find(leaf, first)?.start;
+            let end = Entries::from(leaf, start).nth(count - 1).ok_or(Malformed)??.end;
+            leaf.drain(start..end);
             Ok(())
         })?;
         if self.record.ranked == 0 { self.free(ROOT) } else { Ok(()) }

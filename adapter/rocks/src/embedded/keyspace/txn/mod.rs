@@ -357,6 +357,8 @@ impl<'s> Overlay<'s> {
         self.may_spill()?;
         // Effects on versions older than the savepoint stay in memory, because a rollback may have to restore them.
         let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
+        // A split turns a hash table into a tree, which slows the rest of a large change to old content.
+        let has_new = new_from < self.state.next_version;
         let new_from = RowKey::of(&version_start(new_from));
         let everything = self.spill == Spill::Everything;
         let is_ripe = |(_, from, _): &RangeDeletion| everything || from.as_slice() >= new_from.bytes();
@@ -366,7 +368,9 @@ impl<'s> Overlay<'s> {
             let pending = &mut self.pending[family as usize];
             match self.spill {
                 Spill::Everything => std::mem::take(pending),
-                Spill::NewVersions if Family::VERSIONED.contains(&family) => pending.split_off(&new_from),
+                Spill::NewVersions if has_new && Family::VERSIONED.contains(&family) => {
+                    pending.split_off(&new_from)
+                }
                 Spill::NewVersions => Effects::default(),
             }
         });
