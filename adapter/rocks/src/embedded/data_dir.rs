@@ -122,12 +122,9 @@ impl DataDir {
     }
 
     fn remove_leftovers(&self, current: u64) -> Result<(), OpenError> {
-        // It exists only after a crash during a scrub, and the next scrub tries again.
-        let _ = fs::remove_dir_all(self.root.join(SCRUB_DIRECTORY));
-        // Its scans have ended with their process.
-        let saved = self.root.join(SAVED_DIRECTORY);
-        if saved.exists() {
-            fs::remove_dir_all(&saved).map_err(OpenError::io(&saved))?;
+        // A crash leaves these. Their next users try again, or fail.
+        for temporary in [SCRUB_DIRECTORY, SAVED_DIRECTORY] {
+            let _ = fs::remove_dir_all(self.root.join(temporary));
         }
         for number in self.generations()?.into_iter().filter(|number| *number != current) {
             let dir = self.path(number);

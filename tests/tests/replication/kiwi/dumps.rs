@@ -7,8 +7,7 @@ use tests::differential::storage::{self, Storage};
 use tests::engine;
 
 const NOW_MS: u64 = 1_000_000;
-/// Strings. With the large keys, they take several rounds of saving.
-const KEYS: usize = 300;
+const STRINGS: usize = 300;
 
 fn apply(storage: &mut dyn Storage, words: &str, more: impl IntoIterator<Item = String>) {
     let call: Call = words.split(' ').map(str::to_owned).chain(more).map(String::into_bytes).collect();
@@ -21,7 +20,8 @@ fn pairs(name: &str, count: usize, value: &str, len: usize) -> impl Iterator<Ite
 }
 
 fn fill(storage: &mut dyn Storage) {
-    apply(storage, "MSET", pairs("string:", KEYS, "old", 100));
+    apply(storage, "MSET", pairs("string:", STRINGS, "old", 100));
+    // Saving this hash takes several rounds.
     apply(storage, "HSET large", pairs("field:", 500, "old", 20_000));
     apply(storage, "SET long", ["o".repeat(200_000)]);
     for key in ["packed", "renamed", "retyped"] {
@@ -34,7 +34,7 @@ fn fill(storage: &mut dyn Storage) {
 }
 
 fn change(storage: &mut dyn Storage, value: &str) {
-    apply(storage, "MSET", pairs("string:", KEYS, value, 100));
+    apply(storage, "MSET", pairs("string:", STRINGS, value, 100));
     for words in [
         format!("HSET large field:0 {value} field:499 {value}"),
         format!("SETRANGE long 100000 {value}"),

@@ -54,15 +54,9 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
 
 /// The options of a temporary database with few readers. It takes about 10 MiB of memory.
 pub(crate) fn temporary() -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(&Cache::new_lru_cache(2 << 20));
-    table.set_bloom_filter(FILTER_BITS, false);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_partition_filters(true);
     let mut options = Options::default();
     options.create_if_missing(true);
-    options.set_block_based_table_factory(&table);
+    options.set_block_based_table_factory(&table(&Cache::new_lru_cache(2 << 20)));
     options.set_write_buffer_size(4 << 20);
     options.set_max_bytes_for_level_base(16 << 20);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -76,8 +70,8 @@ fn table_cache_shard_bits(open_files: usize) -> i32 {
     (open_files / FILES_PER_SHARD).max(1).ilog2().min(MAX_SHARD_BITS) as i32
 }
 
-/// The options of one column family; all share one block cache.
-pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Result<Options, Error> {
+/// The options of table files whose indexes and filters count against `cache`.
+fn table(cache: &Cache) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     table.set_bloom_filter(FILTER_BITS, false);
@@ -92,6 +86,12 @@ pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Resul
     table.set_metadata_block_size(METADATA_BLOCK);
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
+    table
+}
+
+/// The options of one column family; all share one block cache.
+pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Result<Options, Error> {
+    let mut table = table(cache);
     if family == Family::State {
         table.set_block_size(ARCHIVE_BLOCK);
     }

@@ -15,7 +15,7 @@ use rocksdb::{Snapshot, WriteBatch};
 use serde::{Deserialize, Serialize};
 
 use super::prune::Pass;
-use super::remote::RemoteValue;
+use super::remote::{RemoteValue, ValueId};
 use super::value_ref::ValuePointer;
 use crate::embedded::db::schema::{Family, KeyBuf, join, meta_key, split_point};
 use crate::embedded::db::store::Store;
@@ -66,6 +66,12 @@ pub(super) struct Slot<'a> {
     pub(super) family: Family,
     /// Ignored for a short string, which is in its record.
     pub(super) row: &'a [u8],
+}
+
+/// The key of a value in the archive.
+pub(super) fn slot_key(id: &ValueId) -> KeyBuf {
+    let (family, row) = id.place();
+    Slot { name: &id.key, family, row: &row }.encode()
 }
 
 impl<'a> Slot<'a> {
@@ -144,9 +150,7 @@ impl Store {
         snapshot: Option<&Snapshot<'_>>,
         (id, pointer): &RemoteValue,
     ) -> Result<Option<Bytes>, StorageError> {
-        let (family, row) = id.place();
-        let key = Slot { name: &id.key, family, row: &row }.encode();
-        let found = storage(self.get(snapshot, Family::State, &key, Bytes::copy_from_slice))?;
+        let found = storage(self.get(snapshot, Family::State, &slot_key(id), Bytes::copy_from_slice))?;
         Ok(found.filter(|value| ValuePointer::of(value) == *pointer))
     }
 

@@ -65,6 +65,10 @@ impl Search {
         Self { entries: Vec::new(), values, bytes, places }
     }
 
+    fn of_one_round() -> Self {
+        Self::new(ROUND_VALUES, ROUND_BYTES, usize::MAX)
+    }
+
     fn add(&mut self, entry: RemoteEntry) {
         self.bytes = self.bytes.saturating_sub(entry.need.1.len);
         self.entries.push(entry);
@@ -92,6 +96,10 @@ impl Search {
     fn stopped_within(&self) -> Option<Within> {
         self.entries.last().filter(|_| self.is_full())?.need.0.in_content()
     }
+
+    fn into_values(self) -> Vec<RemoteValue> {
+        self.entries.into_iter().map(|entry| entry.need).collect()
+    }
 }
 
 /// The remote values of several keys, limited to one fetch round.
@@ -99,7 +107,7 @@ pub(crate) struct Round(Search);
 
 impl Round {
     pub(crate) fn new() -> Self {
-        Self(Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX))
+        Self(Search::of_one_round())
     }
 
     /// Adds the values of a key, or those after `within`. Returns where it has stopped, if the key may have more. The
@@ -128,7 +136,7 @@ impl Round {
     }
 
     pub(crate) fn into_values(self) -> Vec<RemoteValue> {
-        self.0.entries.into_iter().map(|entry| entry.need).collect()
+        self.0.into_values()
     }
 }
 
@@ -149,7 +157,7 @@ impl Store {
         content: &ContentId,
         after: Option<&[u8]>,
     ) -> Result<Vec<RemoteEntry>, StorageError> {
-        let mut found = Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX);
+        let mut found = Search::of_one_round();
         self.search(&self.snapshot()?.0, content, after, &mut found)?;
         Ok(found.entries)
     }
@@ -225,7 +233,7 @@ impl Store {
                 self.search_key(&snapshot, &place, &record, &mut found)?;
             }
         }
-        Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+        Ok(found.into_values())
     }
 
     /// The keys with remote values among the `PAGE_KEYS` records that start at the meta key `from`.
@@ -263,7 +271,7 @@ impl Store {
         snapshot: &Snapshot<'_>,
         from: &RemoteCursor,
     ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
-        let mut found = Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX);
+        let mut found = Search::of_one_round();
         if let Some((content, after)) = &from.within {
             let version = |record: &[u8]| Record::decode(record).ok()?.0.version;
             let version = self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), version);
@@ -283,7 +291,7 @@ impl Store {
         }
         let within = found.stopped_within();
         let rest = (within.is_some() || cursor.item().is_some()).then_some(RemoteCursor { within, next });
-        Ok((found.entries.into_iter().map(|entry| entry.need).collect(), rest))
+        Ok((found.into_values(), rest))
     }
 
     /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
@@ -306,7 +314,7 @@ impl Store {
             self.search_key(snapshot, at, record, &mut found)?;
             cursor.advance()?;
         }
-        Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+        Ok(found.into_values())
     }
 
     /// Collects the remote values of the key whose record is stored under the meta key `at`.

@@ -9,7 +9,7 @@ use adapter_api::error::StorageError;
 use bytes::Bytes;
 use rocksdb::{DB, WriteBatch};
 
-use super::archive::Slot;
+use super::archive::slot_key;
 use super::remote::{RemoteValue, ValueId};
 use super::value_ref::ValuePointer;
 use crate::embedded::db::options;
@@ -34,8 +34,13 @@ pub(crate) struct SavedValues {
 impl SavedValues {
     pub(crate) fn create(beside: &Store) -> Result<Self, StorageError> {
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        let path = beside.db().path().with_file_name(SAVED_DIRECTORY).join(number.to_string());
-        fs::create_dir_all(&path).map_err(StorageError::io("save old values"))?;
+        let parent = beside.db().path().with_file_name(SAVED_DIRECTORY);
+        let path = parent.join(number.to_string());
+        // The values that an earlier process has left must not be read.
+        let _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(&parent)
+            .and_then(|()| fs::create_dir(&path))
+            .map_err(StorageError::io("save old values"))?;
         let removal = Removal::of(&path);
         removal.arm();
         let db = DB::open(&options::temporary(), &path).map_err(during("save old values"))?;
@@ -49,7 +54,7 @@ impl SavedValues {
         complete: &[&[u8]],
     ) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
-        values.iter().for_each(|((id, _), value)| batch.put(place(id), value));
+        values.iter().for_each(|((id, _), value)| batch.put(slot_key(id), value));
         complete.iter().for_each(|key| batch.put(mark(key), []));
         self.db.write_without_wal(batch).map_err(during("save old values"))
     }
@@ -59,14 +64,9 @@ impl SavedValues {
     }
 
     pub(crate) fn get(&self, id: &ValueId, pointer: ValuePointer) -> Result<Option<Bytes>, StorageError> {
-        let found = self.db.get(place(id)).map_err(during("read old values"))?;
+        let found = self.db.get(slot_key(id)).map_err(during("read old values"))?;
         Ok(found.filter(|value| ValuePointer::of(value) == pointer).map(Bytes::from))
     }
-}
-
-fn place(id: &ValueId) -> KeyBuf {
-    let (family, row) = id.place();
-    Slot { name: &id.key, family, row: &row }.encode()
 }
 
 fn mark(key: &[u8]) -> KeyBuf {
