@@ -15,6 +15,7 @@
 //! The log gets the last quarter a step at a time, when a write fails, so another program has little chance to take it.
 
 mod next_dump;
+mod schedule;
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -30,10 +31,11 @@ use adapter::error::is_disk_full;
 use adapter::{Adapter, Batch, Reply, Run, StorageError};
 
 use self::next_dump::NextDump;
+use self::schedule::Schedule;
 use crate::apply::parts::{self, AppliedRun};
 use crate::host;
 
-/// How often the free space is measured, and a failed write is retried.
+/// How often the free space is measured at least, and a failed write is retried.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
 /// The reserve is at most one part in this many of the file system.
 const PARTS: u64 = 16;
@@ -87,6 +89,7 @@ pub(crate) struct DiskSpace {
     shortage: Mutex<Shortage>,
     is_short: AtomicBool,
     pub(crate) next_dump: NextDump,
+    pub(crate) schedule: Schedule,
     /// Whether the last append was declined.
     has_declined: AtomicBool,
     /// The [`Room`] for the writes of clients, which also depends on the other members.
@@ -205,6 +208,7 @@ impl DiskSpace {
     pub(crate) async fn measure(self: &Arc<Self>, config: &conf::Live, storage: &dyn Adapter) -> bool {
         let Some([free, total]) = free_and_total(&config.load().node.data_dir) else { return false };
         let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
+        self.schedule.restart(reserve);
         // The log can be purged only after a flush, so there must always be room for one.
         let unflushed = storage.unflushed_bytes();
         // After a failed flush, a storage resumes only once a write buffer fits, which a small reserve does not cover.
@@ -266,6 +270,7 @@ impl DiskSpace {
 
     /// Applies a run, and waits for as long as the disk is too full for it.
     pub(crate) async fn apply(&self, adapter: &dyn Adapter, run: &Run) -> Result<AppliedRun, StorageError> {
+        self.schedule.note_write(run.batches.iter().map(|batch| batch.raw().len() as u64).sum());
         parts::apply_all(adapter, run, |start| self.apply_from(adapter, run, start)).await
     }
 

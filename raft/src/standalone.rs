@@ -19,7 +19,7 @@ use crate::apply::checkpoint::{Checkpointer, DigestError};
 use crate::apply::committed::Committed;
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::dedup::Ticket;
-use crate::disk_space::{self, DiskSpace, Room};
+use crate::disk_space::{DiskSpace, Room};
 use crate::handle::{
     AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead, ProposeError, ReadError,
 };
@@ -33,7 +33,6 @@ use crate::proposer::{Consensus, Outcome, Proposer, Route};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::state_machine::note_saved;
 use crate::task::boxed::Boxed;
-use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::{LogId, NodeId};
 use crate::voiding::monitor::Monitor;
@@ -112,7 +111,7 @@ async fn watch_disk(config: Live, space: Arc<DiskSpace>, alarms: Arc<Alarms>, ad
     while adapter::location(&config.load()) != Location::Volatile {
         space.measure(&config, &*adapter).await;
         alarms.set(Kind::DiskFull, space.alarm());
-        beat(disk_space::INTERVAL).await;
+        space.schedule.wait().await;
     }
 }
 

@@ -8,14 +8,13 @@ use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::replica::Replica;
-use crate::disk_space::{INTERVAL, Room, STUCK};
+use crate::disk_space::{Room, STUCK};
 use crate::election::majority::is_quorum;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
 use crate::proposer::Route;
 use crate::state_machine::{Footprint, SnapshotStore};
-use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 
 /// The timeout for the other members' disk status.
@@ -57,7 +56,7 @@ impl DiskWatch {
             if may_reclaim {
                 self.reclaim().await;
             }
-            beat(INTERVAL).await;
+            space.schedule.wait().await;
         }
     }
 
