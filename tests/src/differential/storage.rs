@@ -38,7 +38,11 @@ pub trait Storage {
     fn digest(&self) -> Digest;
     /// A snapshot of the content, which is read when it is written.
     fn snapshot(&self) -> Box<dyn Snapshot>;
-    /// Waits until all pending changes have reached the backing store.
+    /// The directory that holds its files.
+    fn directory(&self) -> &Path;
+    /// Whether all changes have reached the backing store.
+    fn is_settled(&self) -> bool;
+    /// Waits until they have.
     fn settle(&self);
 }
 
@@ -49,7 +53,7 @@ struct AdapterFixture<A> {
     adapter: A,
     runtime: Runtime,
     index: u64,
-    _dir: TempDir,
+    dir: TempDir,
     _kiwi: Option<Kiwi>,
 }
 
@@ -112,7 +116,7 @@ fn called<A: Adapter>(
     };
     adapter.listeners().hash_effects(true);
     let index = adapter.applied().position.index;
-    AdapterFixture { is_settled: |_| true, name, adapter, runtime, index, _dir: dir, _kiwi: kiwi }
+    AdapterFixture { is_settled: |_| true, name, adapter, runtime, index, dir, _kiwi: kiwi }
 }
 
 impl<A: Adapter> Storage for AdapterFixture<A> {
@@ -146,9 +150,17 @@ impl<A: Adapter> Storage for AdapterFixture<A> {
         self.adapter.listeners().take_hashes().expect("effects are hashed")[0].hash
     }
 
+    fn directory(&self) -> &Path {
+        self.dir.path()
+    }
+
+    fn is_settled(&self) -> bool {
+        (self.is_settled)(&self.adapter)
+    }
+
     fn settle(&self) {
         let deadline = Instant::now() + WAIT_TIMEOUT;
-        while !(self.is_settled)(&self.adapter) {
+        while !self.is_settled() {
             assert!(Instant::now() < deadline, "{}", self.adapter.health().detail);
             std::thread::sleep(Duration::from_millis(1));
         }

@@ -2,16 +2,26 @@
 
 use std::time::Duration;
 
+use raft::health::Alarm;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
+use tests::harness::ground::Disk;
+use tests::link::Link;
 
 use super::fill;
+use crate::partial_faults::{data_dir, wait_for_no_alarm};
 
 const VALUE_BYTES: usize = 32 << 10;
 const KEYS_PER_MIB: usize = 32;
 /// A node decides on a purge every second.
 const PURGE_CHECKS: Duration = Duration::from_millis(2200);
+const SHORT_LOG: [(&str, &str); 4] = [
+    ("raft.election_timeout_min", "4s"),
+    ("raft.election_timeout_max", "5s"),
+    ("raft.keep_entries", "2"),
+    ("raft.follower_log_bytes", "1MiB"),
+];
 
 /// Rewrites 2 MiB and takes a snapshot on these nodes, and gives them time to purge their logs.
 fn write_and_snapshot(cluster: &Cluster, nodes: &[usize]) {
@@ -64,29 +74,33 @@ fn the_log_is_kept_for_an_absent_member_until_it_exceeds_the_data() {
     });
 }
 
-#[test]
-#[ignore = "make test-all: slow"]
-fn writes_that_outrun_the_retained_log_do_not_repeat_a_snapshot() {
-    let settings = [
-        ("raft.election_timeout_min", "4s"),
-        ("raft.election_timeout_max", "5s"),
-        ("raft.keep_entries", "2"),
-        ("raft.follower_log_bytes", "1MiB"),
-    ];
-    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
+fn alarm(cluster: &Cluster, node: usize, name: &str) -> Option<Alarm> {
+    cluster.status(node)?.alarms.into_iter().find(|alarm| alarm.name == name)
+}
+
+/// Makes a follower of linked nodes receive a snapshot slowly. Returns the leader and that follower.
+fn start_slow_transfer(cluster: &mut Cluster) -> (usize, usize) {
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let away = (leader + 1) % 3;
     cluster.kill(away);
     let left_at = cluster.status(leader).unwrap().last_log;
     fill(&mut cluster.connect(leader), 0..32 * KEYS_PER_MIB, VALUE_BYTES);
-    write_and_snapshot(&cluster, &[leader]);
+    write_and_snapshot(cluster, &[leader]);
     wait_for("the purge", || cluster.status(leader).unwrap().purged > left_at);
     // The delay applies per 64 KiB, so the snapshot would take 20 seconds.
     cluster.link(away).delay(Duration::from_millis(40));
     cluster.launch(away);
-    let progress = || cluster.status(away)?.alarms.into_iter().find(|alarm| alarm.name == "catching-up");
-    wait_for("the transfer", || progress().is_some());
+    wait_for("the transfer", || alarm(cluster, away, "catching-up").is_some());
+    (leader, away)
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn writes_that_outrun_the_retained_log_do_not_repeat_a_snapshot() {
+    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &SHORT_LOG);
+    let (leader, away) = start_slow_transfer(&mut cluster);
+    let progress = || alarm(&cluster, away, "catching-up");
     let first = progress().unwrap();
     (0..2).for_each(|_| write_and_snapshot(&cluster, &[leader]));
     assert!(progress().is_some_and(|now| now != first && now.detail.ends_with("have arrived")), "{first}");
@@ -97,4 +111,29 @@ fn writes_that_outrun_the_retained_log_do_not_repeat_a_snapshot() {
     wait_for("the purge", || {
         cluster.status(leader).is_some_and(|status| status.purged + 2 >= status.snapshot)
     });
+}
+
+#[test]
+#[ignore = "make test-all: needs root"]
+fn writers_are_slowed_before_the_log_of_a_transfer_fills_the_disk() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &SHORT_LOG);
+    let _disks = [0, 1, 2].map(|node| Disk::mount(&data_dir(&cluster, node), "320m").unwrap());
+    cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.link = Some(Link::with_latency(node.raft_port, Duration::ZERO)));
+    cluster.launch_all();
+    let (leader, away) = start_slow_transfer(&mut cluster);
+    let mut connection = cluster.connect(leader);
+    wait_for("the throttle", || {
+        fill(&mut connection, 0..2 * KEYS_PER_MIB, VALUE_BYTES);
+        let _: u64 = ask(&mut connection, "RAFT.SNAPSHOT CREATE").unwrap();
+        // The leader compares its log with the free space once per second.
+        std::thread::sleep(Duration::from_millis(100));
+        alarm(&cluster, leader, "writes-throttled").is_some()
+    });
+    cluster.link(away).delay(Duration::ZERO);
+    cluster.assert_equal_digests();
+    assert_eq!(snapshots_received(&cluster, away), 1);
+    wait_for_no_alarm(&cluster, leader);
 }

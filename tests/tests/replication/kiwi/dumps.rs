@@ -1,5 +1,7 @@
 //! A dump that nobody reads yet stops no flush, and still has the content of its position.
 
+use std::time::Duration;
+
 use adapter::Reply;
 use adapter::snapshot::Origin;
 use tests::differential::Call;
@@ -84,4 +86,23 @@ fn kiwi_is_emptied_while_a_dump_waits() {
         change(storage, "first");
         apply(storage, "FLUSHALL", []);
     }]);
+}
+
+#[test]
+fn changes_wait_for_a_dump_if_old_values_cannot_be_saved() {
+    engine::on_each_kiwi(|engine| {
+        let storage = &mut *storage::on(engine);
+        apply(storage, "MSET", pairs("string:", STRINGS, "old", 100));
+        storage.settle();
+        // A file is in the way of the directory for the saved values.
+        std::fs::write(storage.directory().join("index/saved"), "").unwrap();
+        let (digest, snapshot) = (storage.digest(), storage.snapshot());
+        apply(storage, "MSET", pairs("string:", STRINGS, "new", 100));
+        // Values are saved only for a dump that is older than a quarter of a second.
+        std::thread::sleep(Duration::from_secs(1));
+        assert!(!storage.is_settled());
+        assert_eq!(snapshot.write(Origin::anywhere(), &mut std::io::sink()).unwrap(), digest);
+        storage.settle();
+        assert_ne!(storage.digest(), digest);
+    });
 }
