@@ -203,6 +203,8 @@ fn a_cluster_of_one_reuses_the_space_of_every_other_key() {
     // A dump would compress values that repeat within one of its blocks.
     let values = noise(2 * BATCH * VALUE_BYTES);
     let write = |batch: usize| {
+        // The reserve of this disk, 28 MiB, covers at most half as much per tenth of a second.
+        std::thread::sleep(Duration::from_millis(10));
         let values = values.chunks(VALUE_BYTES).skip(batch % 2 * BATCH).take(BATCH);
         redis::Cmd::mset(&(batch * BATCH..).zip(values).collect::<Vec<_>>())
     };
