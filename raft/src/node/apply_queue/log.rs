@@ -10,7 +10,7 @@ use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
 use super::announced::Announced;
-use super::{QueuedBytes, batch_bytes, missing, placeholder};
+use super::{Queued, batch_bytes, missing, placeholder};
 use crate::TypeConfig;
 use crate::log_store::{LogReader, LogStore};
 use crate::types::{Entry, LogId, StorageError, Vote};
@@ -18,7 +18,7 @@ use crate::types::{Entry, LogId, StorageError, Vote};
 /// A log that returns placeholders for the committed entries that do not fit into the queue.
 pub(in crate::node) struct DeferringLog {
     log: LogStore,
-    queued: Arc<QueuedBytes>,
+    queued: Arc<Queued>,
     /// The commit that openraft has just saved. Its next read is the one for the queue.
     committing: Option<LogId>,
     /// The uncommitted membership entries that this process has appended. They get no placeholders, because openraft
@@ -29,7 +29,7 @@ pub(in crate::node) struct DeferringLog {
 }
 
 impl DeferringLog {
-    pub(super) fn new(log: LogStore, queued: Arc<QueuedBytes>) -> Self {
+    pub(super) fn new(log: LogStore, queued: Arc<Queued>) -> Self {
         Self {
             log,
             queued,
@@ -58,7 +58,7 @@ impl DeferringLog {
     }
 
     async fn enqueue(&mut self, Range { mut start, end }: Range<u64>) -> Result<Vec<Entry>, StorageError> {
-        let mut entries = Vec::new();
+        let (mut entries, first) = (Vec::new(), start);
         while start < end && !self.queued.is_full() {
             let read = self.log.limited_get_log_entries(start, end).await?;
             start = read.last().ok_or_else(|| missing(start))?.log_id.index + 1;
@@ -74,6 +74,7 @@ impl DeferringLog {
             start = last.index + 1;
         }
         self.memberships.retain(|entry| entry.log_id.index >= end);
+        self.queued.extend(first..end);
         Ok(entries)
     }
 

@@ -1,4 +1,4 @@
-//! Bounds the bytes of committed entries that wait in memory for the storage.
+//! Bounds the bytes of committed entries that wait in memory for the storage, and merges small commits that wait.
 //!
 //! When the commit index advances, openraft reads all newly committed entries at once and queues them for the state
 //! machine. A new leader commits its whole log in one step, and so does a follower after a restart. Both ends of the
@@ -9,6 +9,10 @@
 //!
 //! Placeholders are never stored or replicated. openraft needs one for each index, so a follower also
 //! [holds back its commit index](super::backlog).
+//!
+//! openraft also applies each commit separately, however many are queued. A storage that takes longer for a run than the
+//! leader's would fall behind without a limit. So [`LoadingMachine`] applies the waiting entries *ahead*, together with the
+//! current ones, and keeps their replies until openraft passes them.
 
 mod announced;
 mod log;
@@ -16,8 +20,9 @@ mod machine;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use adapter::{Adapter, Batch};
 use openraft::{AnyError, EntryPayload, StorageIOError};
@@ -39,27 +44,43 @@ pub(super) fn bounded<M>(
     machine: M,
     storage: &Arc<dyn Adapter>,
 ) -> (DeferringLog, LoadingMachine<M>) {
-    let queued = Arc::<QueuedBytes>::default();
+    let queued = Arc::<Queued>::default();
     let machine = LoadingMachine::new(machine, log.reader(), Arc::clone(&queued));
     (DeferringLog::new(log, queued).announcing_to(storage), machine)
 }
 
-/// The size of the batches in the queue.
+/// What is in the queue.
 #[derive(Default)]
-struct QueuedBytes(AtomicUsize);
+struct Queued {
+    /// The size of the batches.
+    bytes: AtomicUsize,
+    /// The indexes that have been queued since the last gap. A gap is a snapshot, which is queued too.
+    indexes: Mutex<Range<u64>>,
+}
 
-impl QueuedBytes {
+impl Queued {
     fn is_full(&self) -> bool {
-        self.0.load(Ordering::Relaxed) >= MAX_QUEUED_BYTES
+        self.bytes.load(Ordering::Relaxed) >= MAX_QUEUED_BYTES
     }
 
     fn add(&self, bytes: usize) {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Stops at zero: the entries that openraft replays at startup, 64 at a time, were never added.
     fn remove(&self, bytes: usize) {
-        self.0.fetch_sub(bytes.min(self.0.load(Ordering::Relaxed)), Ordering::Relaxed);
+        self.bytes.fetch_sub(bytes.min(self.bytes.load(Ordering::Relaxed)), Ordering::Relaxed);
+    }
+
+    fn extend(&self, added: Range<u64>) {
+        let mut indexes = self.indexes.lock().unwrap_or_else(PoisonError::into_inner);
+        *indexes = if indexes.end == added.start { indexes.start..added.end } else { added };
+    }
+
+    /// The number of entries that directly follow a queued one.
+    fn count_after(&self, index: u64) -> u64 {
+        let indexes = self.indexes.lock().unwrap_or_else(PoisonError::into_inner);
+        if indexes.contains(&index) { indexes.end - index - 1 } else { 0 }
     }
 }
 

@@ -10,7 +10,9 @@ use adapter::{Adapter, CommandBuffer, Reply};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{CommittedLeaderId, Membership, RaftLogReader, RaftSnapshotBuilder};
 
+use super::machine::{MAX_AHEAD, MIN_AHEAD};
 use super::*;
+use crate::apply::awaited::Awaited;
 use crate::log_store::Options;
 use crate::state_machine::KiwiStateMachine;
 
@@ -36,22 +38,30 @@ struct Queue {
     log: DeferringLog,
     machine: LoadingMachine<KiwiStateMachine>,
     adapter: Arc<dyn Adapter>,
+    awaited: Arc<Awaited>,
     _directory: tempfile::TempDir,
 }
 
 impl Queue {
     /// A queue with `room` bytes left, on a log that is partly cached and returns one entry per read.
     async fn new(room: usize) -> Self {
+        Self::reading(room, 1, 500).await
+    }
+
+    /// The same, with reads and a cache of these sizes.
+    async fn reading(room: usize, max_append_bytes: usize, entry_cache_bytes: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let config = conf::Raft { max_append_bytes: 1, entry_cache_bytes: 500, ..conf::Raft::default() };
+        let config = conf::Raft { max_append_bytes, entry_cache_bytes, ..conf::Raft::default() };
         let log = LogStore::open(directory.path(), Options::new(1, &config)).unwrap();
         let adapter: Arc<dyn Adapter> = Arc::new(MemoryAdapter::new());
         let machine = KiwiStateMachine::open(Arc::clone(&adapter), directory.path(), "cluster", log.reader());
-        let queued = Arc::new(QueuedBytes((MAX_QUEUED_BYTES - room).into()));
-        let machine = LoadingMachine::new(machine.await.unwrap(), log.reader(), Arc::clone(&queued));
+        let queued = Arc::new(Queued { bytes: (MAX_QUEUED_BYTES - room).into(), ..Queued::default() });
+        let machine = machine.await.unwrap();
+        let awaited = machine.awaited();
+        let machine = LoadingMachine::new(machine, log.reader(), Arc::clone(&queued));
         let mut log = DeferringLog::new(log, queued);
         log.blocking_append((0..ENTRIES).map(entry)).await.unwrap();
-        Self { log, machine, adapter, _directory: directory }
+        Self { log, machine, adapter, awaited, _directory: directory }
     }
 
     async fn commit(&mut self, indexes: Range<u64>) -> Vec<Entry> {
@@ -93,6 +103,53 @@ async fn entries_beyond_the_limit_are_loaded_when_they_are_applied() {
         queue.apply(third).await;
         queue.assert_applied_before(ENTRIES).await;
     }
+}
+
+#[tokio::test]
+async fn waiting_entries_are_applied_ahead_between_the_limits() {
+    for waiting in [MIN_AHEAD - 1, MIN_AHEAD, MAX_AHEAD, MAX_AHEAD + 1] {
+        let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
+        queue.log.blocking_append((ENTRIES..MAX_AHEAD + 3).map(entry)).await.unwrap();
+        let (first, second) = (queue.commit(0..2).await, queue.commit(2..2 + waiting).await);
+        queue.apply(first).await;
+        queue.assert_applied_before(2 + if waiting < MIN_AHEAD { 0 } else { waiting.min(MAX_AHEAD) }).await;
+        queue.apply(second).await;
+        queue.assert_applied_before(2 + waiting).await;
+    }
+}
+
+#[tokio::test]
+async fn each_entry_gets_its_own_reply_wherever_commits_reads_and_placeholders_end() {
+    let size = batch_bytes(&[entry(1)]);
+    for (step, room, read) in
+        (1..6).flat_map(|step| (0..12).map(move |n| (step, n * 3 * size, n % 4 * 3 * size + 1)))
+    {
+        let (mut queue, mut commits, mut replies) =
+            (Queue::reading(room, read, 500).await, Vec::new(), Vec::new());
+        for start in (0..ENTRIES).step_by(step) {
+            commits.push(queue.commit(start..ENTRIES.min(start + step as u64)).await);
+        }
+        let _awaited: Vec<_> =
+            (0..ENTRIES).map(|seed| queue.awaited.begin(&Batch::new(1, seed, []))).collect();
+        for entries in commits {
+            replies.extend(queue.machine.apply(entries).await.unwrap());
+        }
+        let mut lengths = (1..).map(Reply::Integer);
+        let expected = (0..ENTRIES).map(|index| {
+            Vec::from_iter((index != 0 && index != MEMBERSHIP).then(|| lengths.next().unwrap()))
+        });
+        assert!(replies.into_iter().map(|replies| replies.0).eq(expected), "{step} {room} {read}");
+        queue.assert_applied_before(ENTRIES).await;
+    }
+}
+
+#[tokio::test]
+async fn entries_behind_a_snapshot_are_not_applied_ahead() {
+    let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
+    let before = queue.commit(0..10).await;
+    queue.commit(11..ENTRIES).await;
+    queue.apply(before).await;
+    queue.assert_applied_before(10).await;
 }
 
 #[tokio::test]

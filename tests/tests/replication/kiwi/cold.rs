@@ -1,8 +1,10 @@
 //! Commands whose values are only on Kiwi.
 
+use nix::sys::signal::Signal;
 use redis::{Commands, Connection, cmd};
 use tests::ask::{ask, wait_for, words};
 use tests::cluster::Cluster;
+use tests::engine::Engine::Embedded;
 use tests::engine::{self, ALL_ON_KIWI};
 
 /// Sums the values of numbered keys. It fails at the first value that is missing.
@@ -81,7 +83,7 @@ fn scripts_sorts_and_transactions_fetch_before_they_are_proposed() {
 fn a_script_without_a_dry_run_is_suspended_instead_of_rerun_for_each_value() {
     engine::on_each_kiwi(|engine| {
         // The embedded node needs no values, so it does not ask its peer to fetch any.
-        let cluster = Cluster::start_with(&[engine, engine::Engine::Embedded], &ALL_ON_KIWI);
+        let cluster = Cluster::start_with(&[engine, Embedded], &ALL_ON_KIWI);
         cluster.wait_for_newest_version();
         let client = &mut cluster.connect(1);
         set_chain(client);
@@ -99,6 +101,27 @@ fn a_script_without_a_dry_run_is_suspended_instead_of_rerun_for_each_value() {
         if let Some((after, before)) = cluster.kiwi(0).cost("mget").zip(before) {
             assert!(after - before < 50, "{}", after - before);
         }
+    });
+}
+
+#[test]
+fn a_follower_fetches_for_its_waiting_entries_together() {
+    const WRITES: u64 = 200;
+    engine::on_each_kiwi(|engine| {
+        let cluster = Cluster::start_with(&[engine, Embedded, Embedded], &ALL_ON_KIWI);
+        let client = &mut cluster.connect(cluster.leader_other_than(0));
+        // The names have no digits, so they cannot be predicted.
+        let names: Vec<_> = (1..=WRITES).map(|len| "+".repeat(len as usize)).collect();
+        let () = client.mset(&names.iter().map(|name| (name, "a")).collect::<Vec<_>>()).unwrap();
+        cluster.settle();
+        cluster.kiwi(0).signal(Signal::SIGSTOP);
+        for name in &names {
+            assert_eq!(client.append(name, "b"), Ok(2));
+        }
+        cluster.kiwi(0).signal(Signal::SIGCONT);
+        cluster.assert_equal_digests();
+        let fetches = counter(&cluster, 0, "apply_fetches");
+        assert!((1..WRITES / 10).contains(&fetches), "{fetches}");
     });
 }
 
