@@ -50,7 +50,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         self.fed.end_pipeline();
         self.answer_published().await?;
-        self.store.await_subscriptions(&self.caller).await;
+        if !group.is_empty() {
+            self.store.await_subscriptions(&self.caller).await;
+        }
         self.run_group(&mut group).await
     }
 

@@ -62,6 +62,9 @@ impl Connection<Stream> {
                 return Err(Closed::Asked);
             }
             self.socket.seat.prove(&self.caller)?;
+            if self.store.has_resubscribed && Box::pin(self.hold_confirmations()).await? {
+                continue;
+            }
             self.socket.deliver(&self.caller);
             if has_requests {
                 self.socket.release_input();

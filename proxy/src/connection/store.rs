@@ -1,5 +1,7 @@
 //! A connection's position in the log, and the read barriers that order its reads after its writes.
 
+use std::time::Instant;
+
 use adapter::{DatabaseKey, ReadCall, Reply, command};
 use bytes::Bytes;
 use conf::Consistency;
@@ -16,6 +18,8 @@ pub(crate) struct Store {
     committed: Option<u64>,
     /// The client has changed its subscriptions, and the log may not count them yet.
     pub(super) has_resubscribed: bool,
+    /// Since when confirmations have been held for that.
+    pub(super) held_since: Option<Instant>,
 }
 
 impl Store {
@@ -32,8 +36,9 @@ impl Store {
 
     /// Waits until scripts and transactions count this client's subscriptions. One wait serves a whole pipeline.
     pub(super) async fn await_subscriptions(&mut self, caller: &Caller) {
-        if std::mem::take(&mut self.has_resubscribed) {
+        if self.has_resubscribed {
             Box::pin(caller.shared.pubsub.in_log.flushed()).await;
+            (self.has_resubscribed, self.held_since) = (false, None);
         }
     }
 

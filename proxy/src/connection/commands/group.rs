@@ -63,6 +63,10 @@ impl<'a> Group<'a> {
         Self { requests, entry, first: 0, reply_bytes: 0, grows: false, reads, consistency }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entry.is_empty() && self.reads.is_empty()
+    }
+
     fn bytes(&self) -> usize {
         self.entry.bytes().len() + self.reply_bytes
     }

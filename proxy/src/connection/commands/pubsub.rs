@@ -5,7 +5,7 @@
 //!
 //! Pipelined `PUBLISH` commands overlap: one does not wait for other members before the next starts.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
@@ -22,6 +22,9 @@ use crate::session::Session;
 
 /// The maximum number of messages in flight per pipeline.
 const MAX_IN_FLIGHT: usize = 1024;
+
+/// A client that keeps sending gets its confirmations after this long, even if the log does not count it yet.
+const MAX_HOLD_TIME: Duration = Duration::from_millis(250);
 
 const TOO_MANY: Reply = Reply::error("ERR the connection's subscriptions are larger than query_buffer_bytes");
 
@@ -113,6 +116,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
         }
         Ok(())
+    }
+
+    /// Holds the output until the log counts this client's subscriptions. Returns true if more input arrives first, which
+    /// must not wait: clients such as Celery subscribe without awaiting the confirmation, read a key on another
+    /// connection, and expect a message for any later change.
+    pub(crate) async fn hold_confirmations(&mut self) -> Result<bool, Closed> {
+        let since = *self.store.held_since.get_or_insert_with(Instant::now);
+        tokio::select! {
+            biased;
+            () = self.store.await_subscriptions(&self.caller) => return Ok(false),
+            true = self.socket.read_ahead(&self.caller) => {}
+        }
+        if since.elapsed() >= MAX_HOLD_TIME {
+            self.store.held_since = None;
+            self.socket.deliver(&self.caller);
+            self.socket.send_now().await?;
+        }
+        Ok(true)
     }
 
     /// Runs a subscribe or unsubscribe command and returns its confirmations. Returns `None` for other commands.

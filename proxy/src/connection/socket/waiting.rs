@@ -4,7 +4,7 @@ use std::future::pending;
 use std::io;
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::{sleep_until, timeout_at};
 
 use super::Socket;
@@ -85,6 +85,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         if event == Event::End { Err(Closed::ByClient) } else { Ok(()) }
     }
 
+    /// Waits for more input without sending. Returns false if none may be read now, or if the connection has ended.
+    pub(crate) async fn read_ahead(&mut self, caller: &Caller) -> bool {
+        if self.output.len() > LARGE || is_held_back(caller) {
+            return false;
+        }
+        !self.needs_input() || matches!(self.stream.read_buf(self.parser.buffer()).await, Ok(1..))
+    }
+
     /// Sends until at most `unsent` bytes are left.
     pub(crate) async fn send_down_to(&mut self, caller: &Caller, unsent: usize) -> Result<(), Closed> {
         while self.output.len() > unsent {
@@ -99,7 +107,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
     }
 
     /// Sends what the socket takes now.
-    pub(super) async fn send_now(&mut self) -> Result<(), Closed> {
+    pub(crate) async fn send_now(&mut self) -> Result<(), Closed> {
         Ok(exchange::send_now(&mut self.stream, &mut self.output, &mut self.sending).await?)
     }
 

@@ -183,3 +183,25 @@ fn restarted_member_does_not_replay_old_messages() {
     assert_eq!(message(&mut client), "new");
     while message(&mut client) != "newer" {}
 }
+
+#[test]
+fn a_subscription_takes_effect_while_an_earlier_change_waits_for_the_log() {
+    let timeouts = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "3s")];
+    let cluster = Cluster::start_with(&[Engine::Embedded; 2], &timeouts);
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let mut client = subscriber(cluster.ports()[leader], "old");
+    cluster.signal(1 - leader, Signal::SIGSTOP);
+    let began = Instant::now();
+    client.say("UNSUBSCRIBE old");
+    assert!(client.hangs());
+    client.say("SUBSCRIBE new");
+    assert_eq!(format!("{:?}", client.receive()), r#"["unsubscribe", "old", :0]"#);
+    // The wait for the log would end after 3 s.
+    assert!(began.elapsed() < Duration::from_secs(3));
+    cluster.signal(1 - leader, Signal::SIGCONT);
+    assert_eq!(format!("{:?}", client.receive()), r#"["subscribe", "new", :1]"#);
+    let count = "EVAL return(redis.call('PUBLISH','new','x')) 0";
+    assert_eq!(Client::connect(cluster.ports()[leader]).ask(count), ":1");
+    assert_eq!(message(&mut client), "x");
+}
