@@ -87,12 +87,8 @@ impl Hints {
             let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
             row_of(&store.newest(Family::Meta, place, STOP, decode).ok()??.ok()?, part)
         });
-        uncached(store, rows)
+        distinct(rows).filter(|load| !load.is_cached(store)).collect()
     }
-}
-
-fn uncached(store: &Store, loads: impl Iterator<Item = Load>) -> Vec<Load> {
-    distinct(loads).filter(|load| !load.is_cached(store)).collect()
 }
 
 fn distinct(loads: impl Iterator<Item = Load>) -> impl Iterator<Item = Load> {
