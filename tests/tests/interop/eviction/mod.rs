@@ -79,7 +79,8 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
         for first in (0..WRITTEN).step_by(50) {
             fill(&mut client, first..first + 50, no_options);
         }
-        wait_for("the eviction", || count(&mut client) < ROOM);
+        // The small key `cached` may be among those that are left.
+        wait_for("the eviction", || count(&mut client) <= ROOM);
         let left = count(&mut client);
         assert!(left > ROOM - 10, "{left} keys are left");
         assert!(keys(&mut client).contains(&format!("k{:04}", WRITTEN - 1)));

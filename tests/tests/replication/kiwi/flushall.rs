@@ -1,10 +1,11 @@
 //! A Kiwi that dies while its sidecar empties it.
 
-use std::fs;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use redis::Commands;
 use tests::ask::{ask, wait_for};
-use tests::cluster::Cluster;
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::kiwi::Kiwi;
 
@@ -32,7 +33,11 @@ fn interrupted(engine: Engine, nodes: usize) -> Cluster {
     let logged = |node| (engine == Engine::Kiwi).then(|| logged_bytes(cluster.kiwi(node)));
     let before: Vec<_> = (0..nodes).map(logged).collect();
     let () = ask(&mut client, "FLUSHALL").unwrap();
-    wait_for("every Kiwi to die", || {
+    // A real Kiwi can finish within one pause of `wait_for`.
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while (0..nodes).any(|node| cluster.kiwi(node).runs()) {
+        assert!(Instant::now() < deadline, "a Kiwi is still running");
+        thread::sleep(Duration::from_millis(1));
         for (node, before) in before.iter().enumerate() {
             let kiwi = cluster.kiwi_mut(node);
             if !kiwi.is_alive() || before.is_some_and(|before| logged_bytes(kiwi) > before + 60_000) {
@@ -40,8 +45,7 @@ fn interrupted(engine: Engine, nodes: usize) -> Cluster {
                 kiwi.options.clear();
             }
         }
-        (0..nodes).all(|node| !cluster.kiwi(node).runs())
-    });
+    }
     for node in 0..nodes {
         // On another port, where the sidecar does not find it.
         let kiwi = Kiwi::start(engine, cluster.kiwi(node).data_dir().parent().unwrap(), &[]);
