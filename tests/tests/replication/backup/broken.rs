@@ -129,13 +129,13 @@ fn an_interrupted_backup_leaves_nothing() {
         sleep(Duration::from_millis(10 * round as u64));
         kill(Pid::from_raw(child.id() as i32), signal).unwrap();
         let status = child.wait().unwrap();
-        if status.success() {
-            assert_eq!(names(&dir), [format!("interrupted{round}")]);
+        assert!(status.success() || status.code() == Some(130), "{status}");
+        // The signal may also arrive between the completion of the file and the exit.
+        if status.success() || file.exists() {
+            assert_eq!(said(&inspect(&file))["keys"], 24);
             fs::remove_file(&file).unwrap();
-        } else {
-            assert_eq!(status.code(), Some(130));
-            assert!(names(&dir).is_empty(), "{:?}", names(&dir));
         }
+        assert!(names(&dir).is_empty(), "{:?}", names(&dir));
     }
     // An existing file is not overwritten.
     let file = dir.join("kept");
