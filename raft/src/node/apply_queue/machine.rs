@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use openraft::storage::RaftStateMachine;
 use openraft::{OptionalSend, RaftLogReader, Snapshot, SnapshotMeta};
+use tokio::time::Instant;
 
-use super::{Queued, batch_bytes, is_placeholder, missing};
+use super::{Queued, batch_bytes, is_placeholder, missing, run_limit};
 use crate::TypeConfig;
 use crate::log_store::LogReader;
 use crate::types::{Entry, LogId, NodeId, Peer, Replies, SnapshotFile, StorageError, StoredMembership};
 
 /// Fewer waiting entries are not applied ahead. That is usual on a leader, whose replies should not wait for later writes.
 pub(super) const MIN_AHEAD: u64 = 4;
-/// The most entries that are applied ahead.
-pub(super) const MAX_AHEAD: u64 = 1024;
 
-/// A state machine that loads the entries behind placeholders, and applies waiting entries ahead.
+/// A state machine that loads the entries behind placeholders, and regroups the entries into runs.
 pub(in crate::node) struct LoadingMachine<M> {
     machine: M,
     log: LogReader,
@@ -24,27 +23,37 @@ pub(in crate::node) struct LoadingMachine<M> {
     /// The index of an entry that was purged while its placeholder waited. openraft purges unapplied entries only after
     /// it has queued a snapshot that contains them, so everything up to that snapshot is skipped.
     gap: Option<u64>,
-    /// The replies to the next entries of the queue, which have been applied ahead.
-    ahead: VecDeque<Replies>,
+    /// The replies to the entries at the head of the queue that have been applied.
+    replies: VecDeque<Replies>,
+    /// The most entries of the next run.
+    pub(super) run_limit: usize,
 }
 
 impl<M> LoadingMachine<M> {
     pub(super) fn new(machine: M, log: LogReader, queued: Arc<Queued>) -> Self {
-        Self { machine, log, queued, gap: None, ahead: VecDeque::new() }
+        Self { machine, log, queued, gap: None, replies: VecDeque::new(), run_limit: run_limit::GROWTH }
     }
 }
 
 impl<M: RaftStateMachine<TypeConfig>> LoadingMachine<M> {
-    /// Applies entries in one call with some of those that wait directly behind them.
-    async fn apply_ahead(&mut self, mut entries: Vec<Entry>) -> Result<Vec<Replies>, StorageError> {
-        let (count, last) = (entries.len(), entries.last().map_or(u64::MAX, |last| last.log_id.index));
-        let waiting = self.queued.count_after(last).min(MAX_AHEAD);
-        if waiting >= MIN_AHEAD {
-            entries.extend(self.log.limited_get_log_entries(last + 1, last + 1 + waiting).await?);
+    /// Applies entries in runs of the current limit. The last run is filled with entries that wait directly behind it,
+    /// if it ends at the index before `end`.
+    async fn apply_runs(&mut self, entries: Vec<Entry>, end: u64) -> Result<(), StorageError> {
+        let mut entries = entries.into_iter();
+        while entries.len() > 0 {
+            let mut run = Vec::from_iter(entries.by_ref().take(self.run_limit));
+            let room = (self.run_limit - run.len()) as u64;
+            if room > 0 && run.last().is_some_and(|last| last.log_id.index + 1 == end) {
+                let waiting = self.queued.count_after(end - 1);
+                if waiting >= MIN_AHEAD {
+                    run.extend(self.log.limited_get_log_entries(end, end + waiting.min(room)).await?);
+                }
+            }
+            let (count, began) = (run.len(), Instant::now());
+            self.replies.extend(self.machine.apply(run).await?);
+            self.run_limit = run_limit::after(count, began.elapsed());
         }
-        let mut replies = self.machine.apply(entries).await?;
-        self.ahead.extend(replies.drain(count..));
-        Ok(replies)
+        Ok(())
     }
 }
 
@@ -59,21 +68,15 @@ impl<M: RaftStateMachine<TypeConfig>> RaftStateMachine<TypeConfig> for LoadingMa
         let mut entries = Vec::from_iter(entries);
         let (count, end) = (entries.len(), entries.last().map_or(0, |last| last.log_id.index + 1));
         let present = entries.iter().position(is_placeholder).unwrap_or(count);
-        let (bytes, applied) = (batch_bytes(&entries[..present]), self.ahead.len().min(count));
+        let (bytes, applied) = (batch_bytes(&entries[..present]), self.replies.len().min(count));
         let mut next = end - (count - present.max(applied)) as u64;
         if present < count {
             entries.truncate(present);
             entries.shrink_to_fit();
         }
         entries.drain(..applied.min(present));
-        let mut replies = Vec::from_iter(self.ahead.drain(..applied));
-        if self.gap.is_none() && !entries.is_empty() {
-            let more = if next == end {
-                self.apply_ahead(entries).await?
-            } else {
-                self.machine.apply(entries).await?
-            };
-            replies.extend(more);
+        if self.gap.is_none() {
+            self.apply_runs(entries, end).await?;
         }
         self.queued.remove(bytes);
         while next < end && self.gap.is_none() {
@@ -82,16 +85,16 @@ impl<M: RaftStateMachine<TypeConfig>> RaftStateMachine<TypeConfig> for LoadingMa
                 Some(last) => next = last.log_id.index + 1,
                 None => self.gap = Some(next),
             }
-            replies.extend(self.machine.apply(loaded).await?);
+            self.apply_runs(loaded, end).await?;
         }
         if let Some(gap) = self.gap {
             if end > self.log.first_index() {
                 return Err(missing(gap));
             }
             // A proposer that gets no replies treats the outcome as unknown.
-            replies.resize_with(count, Replies::default);
+            self.replies.resize_with(count, Replies::default);
         }
-        Ok(replies)
+        Ok(self.replies.drain(..count).collect())
     }
 
     async fn install_snapshot(

@@ -12,11 +12,13 @@
 //!
 //! openraft also applies each commit separately, however many are queued. A storage that takes longer for a run than the
 //! leader's would fall behind without a limit. So [`LoadingMachine`] applies the waiting entries *ahead*, together with the
-//! current ones, and keeps their replies until openraft passes them.
+//! current ones, and keeps their replies until openraft passes them. It also splits a large commit: both kinds of run have
+//! a [limit](run_limit).
 
 mod announced;
 mod log;
 mod machine;
+mod run_limit;
 #[cfg(test)]
 mod tests;
 

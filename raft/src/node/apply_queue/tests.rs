@@ -10,7 +10,7 @@ use adapter::{Adapter, CommandBuffer, Reply};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{CommittedLeaderId, Membership, RaftLogReader, RaftSnapshotBuilder};
 
-use super::machine::{MAX_AHEAD, MIN_AHEAD};
+use super::machine::MIN_AHEAD;
 use super::*;
 use crate::apply::awaited::Awaited;
 use crate::log_store::Options;
@@ -107,12 +107,12 @@ async fn entries_beyond_the_limit_are_loaded_when_they_are_applied() {
 
 #[tokio::test]
 async fn waiting_entries_are_applied_ahead_between_the_limits() {
-    for waiting in [MIN_AHEAD - 1, MIN_AHEAD, MAX_AHEAD, MAX_AHEAD + 1] {
+    for (waiting, ahead) in [(MIN_AHEAD - 1, 0), (MIN_AHEAD, MIN_AHEAD), (28, 28), (29, 28)] {
         let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
-        queue.log.blocking_append((ENTRIES..MAX_AHEAD + 3).map(entry)).await.unwrap();
+        queue.machine.run_limit = 30;
         let (first, second) = (queue.commit(0..2).await, queue.commit(2..2 + waiting).await);
         queue.apply(first).await;
-        queue.assert_applied_before(2 + if waiting < MIN_AHEAD { 0 } else { waiting.min(MAX_AHEAD) }).await;
+        queue.assert_applied_before(2 + ahead).await;
         queue.apply(second).await;
         queue.assert_applied_before(2 + waiting).await;
     }
@@ -146,6 +146,7 @@ async fn each_entry_gets_its_own_reply_wherever_commits_reads_and_placeholders_e
 #[tokio::test]
 async fn entries_behind_a_snapshot_are_not_applied_ahead() {
     let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
+    queue.machine.run_limit = ENTRIES as usize;
     let before = queue.commit(0..10).await;
     queue.commit(11..ENTRIES).await;
     queue.apply(before).await;

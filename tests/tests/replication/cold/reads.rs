@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use redis::Commands;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
@@ -118,14 +119,31 @@ fn a_leader_slows_down_only_while_all_followers_wait_for_their_disks() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_follower_that_lags_on_its_disk_raises_an_alarm() {
+    assert_lag_is_no_stall(false);
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_follower_shows_progress_within_a_large_commit() {
+    assert_lag_is_no_stall(true);
+}
+
+/// A follower with a slow disk gets the entries one by one, or, after a pause, all at once.
+fn assert_lag_is_no_stall(is_paused: bool) {
     let (cluster, disks) = start(&[Engine::Embedded; 3]);
     let leader = cluster.leader();
     let (mut connection, follower) = (cluster.connect(leader), (leader + 1) % 3);
+    cluster.settle();
     disks[follower].set_read_latency(LATENCY);
+    if is_paused {
+        cluster.signal(follower, Signal::SIGSTOP);
+    }
     for key in (0..KEYS).step_by(10) {
         redis::cmd("EVAL").arg(APPEND_TO_TEN).arg(0).arg(key).exec(&mut connection).unwrap();
     }
+    cluster.signal(follower, Signal::SIGCONT);
     wait_for_alarm(&cluster, leader, follower, "apply-lag");
+    assert!(!cluster.log(follower).contains("stalled-storage"));
     disks[follower].set_read_latency(Duration::ZERO);
     wait_for_no_alarm(&cluster, follower);
 }
