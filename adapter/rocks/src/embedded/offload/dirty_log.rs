@@ -81,12 +81,11 @@ impl DirtySet {
     }
 }
 
-/// The approximate number of names per segment, and so per flush.
+/// The most names per segment, and so per flush, unless one entry has more.
 pub(crate) const SEGMENT_NAMES: usize = 50_000;
-/// The newest segments are kept in memory, and the first. The others are read back from the log when their turn comes.
-const SEGMENTS_IN_MEMORY: usize = 4;
-/// A name is not logged again while it is among this many that wait.
-pub(crate) const MERGED_NAMES: usize = (SEGMENTS_IN_MEMORY - 1) * SEGMENT_NAMES;
+/// A name is not logged again while it is among the newest this many. Their segments are kept in memory, and the first.
+/// The others are read back from the log when their turn comes.
+pub(crate) const MERGED_NAMES: usize = 3 * SEGMENT_NAMES;
 
 /// A segment of the log.
 #[derive(Debug)]
@@ -112,9 +111,9 @@ impl Segment {
         }
     }
 
-    /// Whether the segment accepts more entries.
-    const fn is_open(&self) -> bool {
-        self.dirty.is_some() && self.names < SEGMENT_NAMES
+    /// The whole entry must fit. It may be what a flush has left of a segment, which would otherwise grow in each turn.
+    fn has_room_for(&self, later: &DirtySet) -> bool {
+        self.dirty.is_some() && self.names + later.count() <= SEGMENT_NAMES
     }
 
     /// Adds the next entry.
@@ -205,13 +204,21 @@ impl SegmentQueue {
             self.segments.clear();
         }
         match self.segments.back_mut() {
-            Some(last) if last.is_open() => last.add(later, entry),
+            Some(last) if last.has_room_for(&later) => last.add(later, entry),
             _ => {
-                if let Some(older) = self.segments.iter_mut().skip(1).nth_back(SEGMENTS_IN_MEMORY - 1) {
-                    older.dirty = None;
-                }
                 self.segments.push_back(Segment::new(later, entry));
+                self.unload_older();
             }
+        }
+    }
+
+    fn unload_older(&mut self) {
+        let mut newer = 0;
+        for segment in self.segments.iter_mut().skip(1).rev() {
+            if newer >= MERGED_NAMES {
+                segment.dirty = None;
+            }
+            newer += segment.names;
         }
     }
 
@@ -285,6 +292,11 @@ mod tests {
         dirty
     }
 
+    fn numbered(names: Range<usize>) -> DirtySet {
+        let keys = names.map(|name| (name.to_be_bytes().to_vec(), DirtyParts::new())).collect();
+        DirtySet { cleared: false, keys }
+    }
+
     fn take(queue: &mut SegmentQueue) -> Option<(DirtySet, Range<u64>)> {
         queue.take().map(|(segment, dirty)| (dirty, segment.entries))
     }
@@ -312,13 +324,36 @@ mod tests {
     }
 
     #[test]
+    fn what_flushes_leave_over_does_not_accumulate_in_one_segment() {
+        const WRITTEN: usize = SEGMENT_NAMES * 2 / 3;
+        const FLUSHED: usize = 100;
+        let mut queue = SegmentQueue::default();
+        for round in 0..4 {
+            queue.add(numbered(round * WRITTEN..(round + 1) * WRITTEN), 2 * round as u64);
+            let (_, taken) = queue.take().unwrap();
+            assert!(taken.count() <= SEGMENT_NAMES, "{} in round {round}", taken.count());
+            let keys = taken.keys.into_iter().skip(FLUSHED).collect();
+            queue.add(DirtySet { cleared: false, keys }, 2 * round as u64 + 1);
+        }
+        assert_eq!(queue.names(), 4 * (WRITTEN - FLUSHED));
+    }
+
+    #[test]
+    fn a_segment_stays_in_memory_until_enough_names_follow_it() {
+        let is_unloaded = around(MERGED_NAMES).map(|later| {
+            let mut queue = SegmentQueue::of_size(SEGMENT_NAMES);
+            queue.add(numbered(0..1), 1);
+            queue.add(numbered(0..later), 2);
+            queue.take().unwrap();
+            queue.unloaded_head().is_some()
+        });
+        assert_eq!(is_unloaded, [false, true, true]);
+    }
+
+    #[test]
     fn many_changes_wait_in_segments_few_of_them_in_memory() {
-        const EACH: usize = SEGMENT_NAMES / 2 + 1;
-        let entry = |number: u64| {
-            let names = number as usize * EACH..(number as usize + 1) * EACH;
-            let keys = names.map(|name| (format!("{name:08}").into_bytes(), DirtyParts::new())).collect();
-            DirtySet { cleared: false, keys }
-        };
+        const EACH: usize = SEGMENT_NAMES / 2;
+        let entry = |number: u64| numbered(number as usize * EACH..(number as usize + 1) * EACH);
         let pair = |first: u64| {
             let mut both = entry(first);
             both.add(entry(first + 1));
@@ -334,7 +369,7 @@ mod tests {
         assert_eq!(queue.names(), 15 * EACH);
         for number in 0..8 {
             let unloaded_head = queue.unloaded_head();
-            let is_kept = number == 0 || number as usize >= 8 - SEGMENTS_IN_MEMORY;
+            let is_kept = number == 0 || number >= 4;
             assert_eq!(unloaded_head.is_none(), is_kept, "{number}");
             let (dirty, entries) = if number == 7 { (entry(14), 14..15) } else { pair(number * 2) };
             if let Some(range) = unloaded_head {
@@ -407,9 +442,8 @@ mod tests {
     #[test]
     fn a_segment_accepts_entries_until_it_is_full() {
         for count in around(SEGMENT_NAMES) {
-            let keys = (0..count).map(|name| (name.to_be_bytes().to_vec(), DirtyParts::new())).collect();
             let mut queue = SegmentQueue::default();
-            queue.add(DirtySet { cleared: false, keys }, 0);
+            queue.add(numbered(0..count), 0);
             queue.add(dirty(false, &[("a", &[])]), 1);
             assert_eq!(queue.names(), count + 1);
             assert_eq!(take(&mut queue).unwrap().1, if count < SEGMENT_NAMES { 0..2 } else { 0..1 });
