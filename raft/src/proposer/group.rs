@@ -181,14 +181,23 @@ impl Group {
     }
 }
 
+/// The sums over the groups that are queued or in flight.
+#[derive(Default)]
+pub(super) struct Totals {
+    pub(super) bytes: AtomicUsize,
+    pub(super) commands: AtomicUsize,
+}
+
 /// A share of the limit on bytes in flight, released when the group completes.
 pub(super) struct Reserved {
     pub(super) bytes: usize,
-    pub(super) total: Arc<AtomicUsize>,
+    pub(super) commands: usize,
+    pub(super) totals: Arc<Totals>,
 }
 
 impl Drop for Reserved {
     fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::AcqRel);
+        self.totals.bytes.fetch_sub(self.bytes, Ordering::AcqRel);
+        self.totals.commands.fetch_sub(self.commands, Ordering::Relaxed);
     }
 }

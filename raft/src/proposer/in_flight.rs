@@ -20,8 +20,11 @@ use super::queue::Pending;
 
 /// The number of pending groups from which batches linger.
 const MIN_LINGER_GROUPS: usize = 4;
-/// A batch of this many bytes does not linger: its commands cost far more than the entry's overhead.
-const LARGE_ENOUGH: usize = 16 << 10;
+/// The bounds of [`large_enough`].
+const MIN_ENOUGH: usize = 16 << 10;
+const MAX_ENOUGH: usize = 64 << 10;
+/// The number of commands that is large enough between these bounds. A byte of a long value costs little.
+const ENOUGH_COMMANDS: usize = 64;
 /// The maximum linger time. With idle CPUs, clients return within a fraction of it.
 const MAX_LINGER: Duration = Duration::from_millis(1);
 /// A batch that is in flight for this long may be lost, and no longer delays the next.
@@ -32,6 +35,11 @@ const MAX_MISSES: u32 = 6;
 pub(super) const PAUSED: usize = usize::MAX;
 /// The number of paced batches that share one of the proposer's slots.
 pub(super) const PERMITS_PER_SLOT: u32 = 8;
+
+/// The bytes from which a batch does not linger: its commands cost far more than the entry's overhead.
+fn large_enough(pending: Pending) -> usize {
+    (pending.bytes / pending.commands.max(1)).saturating_mul(ENOUGH_COMMANDS).clamp(MIN_ENOUGH, MAX_ENOUGH)
+}
 
 /// The in-flight batches of one route, and its linger state.
 #[derive(Debug, Default)]
@@ -122,7 +130,7 @@ impl InFlight {
         state.bytes -= bytes;
         if state.count == 0 && state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS {
             // Wait for only three quarters, so that stragglers do not delay the rest.
-            let bytes = (pending.bytes / 4 * 3).min(LARGE_ENOUGH);
+            let bytes = (pending.bytes / 4 * 3).min(large_enough(pending));
             state.gathering = Some(Linger { bytes, until: now + MAX_LINGER });
         }
     }
@@ -137,7 +145,9 @@ impl InFlight {
             return PAUSED;
         }
         match state.bytes.checked_div(state.count) {
-            Some(usual) if state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS => usual.max(LARGE_ENOUGH),
+            Some(usual) if state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS => {
+                usual.max(large_enough(pending))
+            }
             Some(usual) => usual,
             None => state.gathering.map_or(0, |gathering| gathering.bytes),
         }
@@ -159,7 +169,7 @@ mod tests {
 
     /// Pending groups of 100 bytes each.
     fn writers(groups: usize) -> Pending {
-        Pending { groups, bytes: groups * 100 }
+        Pending { groups, commands: groups, bytes: groups * 100 }
     }
 
     #[test]
@@ -176,7 +186,7 @@ mod tests {
     fn many_writers_linger_to_share_an_entry() {
         let (under_way, now) = (InFlight::default(), Instant::now());
         under_way.begin(2000, now);
-        assert_eq!(under_way.enough(writers(40), now), LARGE_ENOUGH);
+        assert_eq!(under_way.enough(writers(40), now), MIN_ENOUGH);
         under_way.end(2000, writers(40), now);
         assert_eq!(under_way.enough(writers(20), now), 3000);
         assert_eq!(under_way.until(now), Some(now + MAX_LINGER));
@@ -202,7 +212,7 @@ mod tests {
             under_way.end(800, writers(8), now);
         }
         under_way.begin(800, now);
-        assert_eq!(under_way.enough(writers(8), now), LARGE_ENOUGH);
+        assert_eq!(under_way.enough(writers(8), now), MIN_ENOUGH);
         under_way.end(800, writers(8), now);
         assert!(under_way.until(now).is_some());
     }
@@ -235,12 +245,19 @@ mod tests {
             (during, tracker.enough(pending, now))
         };
         for groups in MIN_LINGER_GROUPS - 1..=MIN_LINGER_GROUPS + 1 {
-            let expected = if groups < MIN_LINGER_GROUPS { (100, 0) } else { (LARGE_ENOUGH, groups * 75) };
+            let expected = if groups < MIN_LINGER_GROUPS { (100, 0) } else { (MIN_ENOUGH, groups * 75) };
             assert_eq!(minimums(100, writers(groups)), expected);
         }
-        for bytes in [LARGE_ENOUGH, LARGE].into_iter().flat_map(|n| n - 1..=n + 1) {
-            let expected = if bytes > LARGE { (0, 0) } else { (bytes.max(LARGE_ENOUGH), LARGE_ENOUGH) };
-            assert_eq!(minimums(bytes, Pending { groups: MIN_LINGER_GROUPS, bytes: 2 * bytes }), expected);
+        for bytes in [MIN_ENOUGH, LARGE].into_iter().flat_map(|n| n - 1..=n + 1) {
+            let expected = if bytes > LARGE { (0, 0) } else { (bytes.max(MIN_ENOUGH), MIN_ENOUGH) };
+            let pending = Pending { groups: MIN_LINGER_GROUPS, commands: bytes / 50, bytes: 2 * bytes };
+            assert_eq!(minimums(bytes, pending), expected);
+        }
+        let sizes =
+            [(255, 16_384), (256, 16_384), (257, 16_448), (1023, 65_472), (1024, 65_536), (1025, 65_536)];
+        for (size, expected) in sizes {
+            let pending = Pending { groups: 100, commands: 100, bytes: 100 * size };
+            assert_eq!(minimums(size, pending), (expected, expected), "commands of {size} bytes");
         }
     }
 }

@@ -235,7 +235,7 @@ impl<C: Consensus> Proposer<C> {
             return Err(ProposeError::ShuttingDown);
         }
         let most = (self.limits)().max_inflight_bytes;
-        let _reserved = self.queue.reserve(commands.bytes().len(), most).ok_or(ProposeError::Busy)?;
+        let _reserved = self.queue.reserve(&commands, most).ok_or(ProposeError::Busy)?;
         let state = Arc::default();
         self.queue.push(Group {
             is_long: commands.bytes().len() <= LARGE && self.consensus.is_long(&commands),

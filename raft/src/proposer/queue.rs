@@ -1,18 +1,20 @@
 //! Groups of commands that wait to be proposed, bounded by bytes.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use adapter::CommandBuffer;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use super::group::{Group, Reserved};
+use super::group::{Group, Reserved, Totals};
 
 /// The number and size of the groups that are queued or in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
     pub(crate) groups: usize,
+    pub(crate) commands: usize,
     pub(crate) bytes: usize,
 }
 
@@ -21,7 +23,7 @@ pub(super) struct Queue {
     waiting: Mutex<Waiting>,
     /// Notified when the queue has grown or the minimum batch size may have fallen.
     changed: Notify,
-    in_flight: Arc<AtomicUsize>,
+    in_flight: Arc<Totals>,
 }
 
 /// The queued groups, including cancelled ones.
@@ -166,20 +168,26 @@ impl Queue {
 
     /// Bytes of the groups that are queued or in flight.
     pub(super) fn bytes_in_flight(&self) -> usize {
-        self.in_flight.load(Ordering::Acquire)
+        self.in_flight.bytes.load(Ordering::Acquire)
     }
 
     pub(super) fn pending(&self) -> Pending {
-        // Each pending group holds one reference to the total.
+        // Each pending group holds one reference to the totals.
         let groups = Arc::strong_count(&self.in_flight) - 1;
-        Pending { groups, bytes: self.bytes_in_flight() }
+        Pending {
+            groups,
+            commands: self.in_flight.commands.load(Ordering::Relaxed),
+            bytes: self.bytes_in_flight(),
+        }
     }
 
-    /// Reserves `bytes` within the limit `most`. A group above the limit is admitted if no other is pending.
-    pub(super) fn reserve(&self, bytes: usize, most: usize) -> Option<Reserved> {
+    /// Reserves a group's bytes within the limit `most`. A group above the limit is admitted if no other is pending.
+    pub(super) fn reserve(&self, group: &CommandBuffer, most: usize) -> Option<Reserved> {
+        let (bytes, commands) = (group.bytes().len(), group.count() as usize);
         let fits = |used: usize| (used == 0 || used + bytes <= most).then_some(used + bytes);
-        self.in_flight.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;
-        Some(Reserved { bytes, total: Arc::clone(&self.in_flight) })
+        self.in_flight.bytes.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;
+        self.in_flight.commands.fetch_add(commands, Ordering::Relaxed);
+        Some(Reserved { bytes, commands, totals: Arc::clone(&self.in_flight) })
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Waiting> {
@@ -201,5 +209,18 @@ mod tests {
         let waiting = pin!(queue.has(|| minimum.take(), || None));
         assert!(waiting.poll(&mut Context::from_waker(Waker::noop())).is_pending());
         assert_eq!(queue.lock().wanted, 0);
+    }
+
+    #[test]
+    fn a_group_is_pending_from_its_admission_to_its_end() {
+        let (queue, mut group) = (Queue::default(), CommandBuffer::default());
+        (0..3).for_each(|_| group.push(&[b"INCR", b"k"]));
+        let (size, totals) =
+            (group.bytes().len(), |Pending { groups, commands, bytes }| [groups, commands, bytes]);
+        let [first, _second, rejected] = [(); 3].map(|()| queue.reserve(&group, 2 * size));
+        assert!(rejected.is_none());
+        assert_eq!(totals(queue.pending()), [2, 6, 2 * size]);
+        drop(first);
+        assert_eq!(totals(queue.pending()), [1, 3, size]);
     }
 }
