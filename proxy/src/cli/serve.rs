@@ -31,8 +31,8 @@ use crate::audit::{Audit, Event, Kind, Outcome};
 use crate::config::reload::Reloader;
 use crate::http::Http;
 use crate::resources::available_memory::available;
-use crate::resources::caches;
 use crate::resources::descriptors::Descriptors;
+use crate::resources::freed_memory;
 use crate::server::{DRAIN, Server, unix};
 use crate::shared::Shared;
 use crate::users::Pending;
@@ -97,7 +97,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         storage = settings::storage(&loaded.config),
         "raft-proxy starts"
     );
-    caches::tune_allocator(&loaded.config, available());
+    let budget = loaded.config.node.cache_memory.bytes(available());
+    freed_memory::tune_allocator(budget);
     let audit = Audit::open(&loaded)?;
     let certificates = preflight.certificates.iter().map(ToString::to_string);
     for warning in preflight.dangers.iter().chain(&preflight.warnings).cloned().chain(certificates) {
@@ -112,6 +113,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     install_observers(&audit);
     let node = async {
+        tokio::spawn(freed_memory::enforce(budget));
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
             served = serve(reloader, preflight, listeners, ports, descriptors, until_stdin_closes) => served,

@@ -14,10 +14,6 @@ const MIN_CACHE_BYTES: usize = 1024 * 1024;
 const RESERVE: u64 = 160 * MIB;
 /// The caches' share of the rest. The remainder covers overhead that grows with them.
 const CACHE_PERCENT: u64 = 70;
-/// Below this budget, transparent huge pages and freed memory take too large a part of it.
-const HUGE_PAGES_FROM: u64 = 2048 * MIB;
-/// How long the allocator keeps freed memory from that budget on, as Redis's does.
-const FREED_MEMORY_SECONDS: u8 = 10;
 /// Up to this much memory, the default caches leave no more than the largest command needs.
 const RAISED_FROM: u64 = 2048 * MIB;
 /// Their total beside a storage server, where that command needs more.
@@ -96,19 +92,6 @@ pub(crate) fn keep_sizes(config: &mut ClusterConfig, in_force: &ClusterConfig) {
     }
 }
 
-/// Lets the allocator trade memory for speed, unless the budget is small. In that case, it switches transparent huge pages
-/// off for this process: the allocator asks for them, and one used byte then keeps 2 MiB resident.
-pub(crate) fn tune_allocator(config: &ClusterConfig, available: u64) {
-    if config.node.cache_memory.bytes(available).is_some_and(|budget| budget < HUGE_PAGES_FROM) {
-        #[cfg(target_os = "linux")]
-        if let Err(error) = nix::sys::prctl::set_thp_disable(true) {
-            tracing::warn!(%error, "transparent huge pages stay on; the node may exceed its memory budget");
-        }
-    } else {
-        crate::allocator::keep_freed_memory(FREED_MEMORY_SECONDS);
-    }
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
@@ -181,19 +164,5 @@ mod tests {
     fn every_cache_gets_some_memory_unless_it_is_switched_off() {
         let config = divided(&[("node.cache_memory", "1"), ("storage.cache_size", "0")], 0);
         assert_eq!(sizes(config), [MIN_CACHE_BYTES, 0, MIN_CACHE_BYTES, MIN_CACHE_BYTES, MIN_CACHE_BYTES]);
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn the_allocator_saves_memory_only_below_the_threshold() {
-        use nix::sys::prctl::{get_thp_disable, set_thp_disable};
-        for (budget, is_disabled) in (HUGE_PAGES_FROM - 1..).zip([true, false, false]) {
-            set_thp_disable(false).unwrap();
-            crate::allocator::configure();
-            tune_allocator(&divided(&[("node.cache_memory", &budget.to_string())], 8192), 8192 * MIB);
-            assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
-            let seconds = mimalloc::option_get(mimalloc::sys::mi_option_arena_purge_mult);
-            assert_eq!(seconds, if is_disabled { 1 } else { FREED_MEMORY_SECONDS.into() });
-        }
     }
 }

@@ -5,7 +5,9 @@
 //! | [`available_memory`] | finds the memory limit of the process |
 //! | [`caches`] | divides the memory for caches and write buffers |
 //! | [`descriptors`] | divides the file descriptors |
+//! | [`freed_memory`] | decides how long the allocator keeps freed memory |
 
 pub(crate) mod available_memory;
 pub(crate) mod caches;
 pub mod descriptors;
+pub(crate) mod freed_memory;

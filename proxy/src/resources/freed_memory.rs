@@ -1,0 +1,79 @@
+//! Decides how long the allocator keeps freed memory, from the memory budget (`node.cache_memory`).
+//!
+//! Reusing freed memory saves page faults. But each thread takes whole pages for each size that it allocates, and those
+//! made of freed memory are resident from the start. Dozens of disk readers can so hold more than all caches together.
+
+use std::time::Duration;
+
+use crate::allocator::keep_freed_memory;
+use crate::metrics::resident_bytes;
+
+/// Below this budget, transparent huge pages and freed memory take too large a part of it.
+const LARGE_BUDGET: u64 = 2 << 30;
+/// How long the allocator keeps freed memory from that budget on, as Redis's does.
+const FREED_MEMORY_SECONDS: u8 = 10;
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Lets the allocator trade memory for speed, unless the budget is small. In that case, it switches transparent huge pages
+/// off for this process: the allocator asks for them, and one used byte then keeps 2 MiB resident.
+pub(crate) fn tune_allocator(budget: Option<u64>) {
+    keep_freed_memory(seconds_to_keep(budget, 0));
+    #[cfg(target_os = "linux")]
+    if is_small(budget)
+        && let Err(error) = nix::sys::prctl::set_thp_disable(true)
+    {
+        tracing::warn!(%error, "transparent huge pages stay on; the node may exceed its memory budget");
+    }
+}
+
+/// Returns freed memory at once while the process exceeds its budget.
+pub(crate) async fn enforce(budget: Option<u64>) {
+    while budget.is_some() {
+        keep_freed_memory(seconds_to_keep(budget, resident_bytes()));
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+fn is_small(budget: Option<u64>) -> bool {
+    budget.is_some_and(|budget| budget < LARGE_BUDGET)
+}
+
+fn seconds_to_keep(budget: Option<u64>, resident: u64) -> u8 {
+    match budget {
+        Some(budget) if resident > budget => 0,
+        _ if is_small(budget) => 1,
+        _ => FREED_MEMORY_SECONDS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_kept_above_the_budget() {
+        for (budget, usual) in [(300 << 20, 1), (LARGE_BUDGET, FREED_MEMORY_SECONDS)] {
+            let seconds =
+                [budget - 1, budget, budget + 1].map(|resident| seconds_to_keep(Some(budget), resident));
+            assert_eq!(seconds, [usual, usual, 0]);
+        }
+        assert_eq!(seconds_to_keep(None, u64::MAX), FREED_MEMORY_SECONDS);
+    }
+
+    #[tokio::test(start_paused = true)]
+    #[cfg(target_os = "linux")]
+    async fn the_allocator_saves_memory_with_a_small_or_exceeded_budget() {
+        use nix::sys::prctl::{get_thp_disable, set_thp_disable};
+        let seconds = || mimalloc::option_get(mimalloc::sys::mi_option_arena_purge_mult);
+        for (budget, is_disabled) in (LARGE_BUDGET - 1..).zip([true, false, false]) {
+            assert_eq!(set_thp_disable(false), Ok(()));
+            tune_allocator(Some(budget));
+            assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
+            assert_eq!(seconds(), if is_disabled { 1 } else { FREED_MEMORY_SECONDS.into() });
+        }
+        for (budget, expected) in [(1, 0), (u64::MAX, FREED_MEMORY_SECONDS)] {
+            assert!(tokio::time::timeout(CHECK_INTERVAL, enforce(Some(budget))).await.is_err());
+            assert_eq!(seconds(), expected.into());
+        }
+    }
+}
