@@ -71,9 +71,9 @@ mod tests {
             assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
             assert_eq!(seconds(), if is_disabled { 1 } else { FREED_MEMORY_SECONDS.into() });
         }
-        for (budget, expected) in [(1, 0), (u64::MAX, FREED_MEMORY_SECONDS)] {
+        for (budget, expected) in [(1, 0), (u64::MAX, FREED_MEMORY_SECONDS.into())] {
             assert!(tokio::time::timeout(CHECK_INTERVAL, enforce(Some(budget))).await.is_err());
-            assert_eq!(seconds(), expected.into());
+            assert_eq!(seconds(), expected);
         }
     }
 }
