@@ -14,6 +14,8 @@ use tests::http;
 use tests::process::memory;
 use tests::solo::Solo;
 
+use crate::partial_faults::data_dir;
+
 const PARKED: &str = "this node is parked";
 const PASSWORD: &str = "the-password";
 /// The supervisor kills a node with more resident memory, as a cgroup would.
@@ -278,11 +280,14 @@ fn a_node_that_is_killed_repeatedly_on_a_harmless_entry_resumes_by_itself() {
     cluster.nodes[2].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
     // An abort leaves the same traces as `kill -9` during the command.
     let () = ask(&mut client, "SET hidden-key fault:abort").unwrap();
-    // The first death is recorded only if its run begins with an entry that was in the log at the start.
-    wait_for("two deaths after a recorded one", || {
+    // A death is recorded only if its run begins with an entry that was in the log at the start. The server log cannot
+    // tell: an abort may lose its last lines.
+    let (crash_file, mut recorded) = (data_dir(&cluster, 2).join("applying"), 0);
+    wait_for("three recorded deaths", || {
         cluster.launch(2);
         assert_eq!(cluster.wait_for_end(2), None);
-        cluster.log(2).matches("the last process died").count() == 2
+        recorded += usize::from(std::fs::read(&crash_file).unwrap()[0] != 0);
+        recorded == 3
     });
     cluster.nodes[2].environment.clear();
     cluster.launch(2);
