@@ -74,12 +74,17 @@ impl Durable {
         *self.writing() = Some(began);
         let written = write.await;
         *self.writing() = None;
+        self.sample(began);
+        written
+    }
+
+    /// Records the latency of a write that has just ended.
+    pub(super) fn sample(&self, began: Instant) {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.len() == SAMPLES {
             samples.pop_front();
         }
         samples.push_back((began, began.elapsed()));
-        written
     }
 
     /// None if there were too few writes lately.

@@ -134,6 +134,22 @@ async fn the_committed_log_id_is_on_disk_soon_without_another_write() {
 }
 
 #[tokio::test]
+async fn syncs_of_the_committed_log_id_count_as_recent_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = open(directory.path());
+    for index in 1..=3 {
+        assert!(log.durable().recent_writes().is_none());
+        append(&mut log, 1, index..=index).await;
+        let (_, syncs) = log.writes_and_syncs();
+        log.save_committed(Some(id(1, index))).await.unwrap();
+        while log.writes_and_syncs().1 == syncs {
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        }
+    }
+    assert!(log.durable().recent_writes().is_some());
+}
+
+#[tokio::test]
 async fn a_torn_record_is_discarded_and_earlier_ones_are_kept() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());

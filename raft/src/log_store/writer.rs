@@ -263,11 +263,13 @@ impl Thread {
     }
 
     async fn sync_committed(&mut self) -> DiskResult<()> {
-        let committed = self.shared.window().attend();
+        let (committed, began) = (self.shared.window().attend(), Instant::now());
         if let Some(committed) = committed.filter(|_| committed != self.committed) {
             self.shared.disk.write(&[Change::Committed(committed)], false)?;
         }
         completed(&*self.shared.disk, self.shared.disk.sync()).await?;
+        // On a slow disk, these can alternate with the appends and take half of the time.
+        self.shared.durable.sample(began);
         (self.committed, self.unsynced) = (committed, false);
         self.extend(self.written, false)?;
         self.shared.counters.written(true);
