@@ -242,6 +242,11 @@ pub trait Adapter: Send + Sync + 'static {
     /// Takes a snapshot of the current content, to be written to a stream later while writes go on.
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError>;
 
+    /// Like [`Self::snapshot`], for a caller that retries. Writing it may fail rather than delay the storage's own work.
+    fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.snapshot()
+    }
+
     /// The name in release a43e7de.
     #[doc(hidden)]
     fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {

@@ -268,6 +268,10 @@ impl Adapter for Guarded {
         self.storage.snapshot()
     }
 
+    fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.storage.retryable_snapshot()
+    }
+
     fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
         self.snapshot()
     }

@@ -240,7 +240,7 @@ fn write(
     durable: u64,
     epoch: u64,
 ) -> Result<(Meta, SnapshotFile), BuildError> {
-    let content = shared.adapter.snapshot()?;
+    let content = shared.adapter.retryable_snapshot()?;
     let changes = shared.adapter.listeners().activity().changes();
     drop(turn);
     let mark = AppliedMetadata::of(&content.applied().position)?;

@@ -31,6 +31,8 @@ type Content = (u64, Vec<u8>, Vec<Vec<u8>>);
 struct RecordingAdapter {
     content: Mutex<Content>,
     runs: AtomicUsize,
+    /// The number of retryable snapshots that fail.
+    cancellations: AtomicUsize,
     writers: AtomicUsize,
     listeners: Listeners,
 }
@@ -131,6 +133,14 @@ impl Adapter for RecordingAdapter {
 
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, adapter::StorageError> {
         Ok(Box::new(RecordedSnapshot(self.applied(), self.content.lock().unwrap().clone())))
+    }
+
+    fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, adapter::StorageError> {
+        match self.cancellations.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+        {
+            Ok(_) => Err(adapter::StorageError::engine("finish a snapshot")("it was canceled")),
+            Err(_) => self.snapshot(),
+        }
     }
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, adapter::StorageError> {
@@ -270,6 +280,16 @@ async fn a_snapshot_is_written_while_entries_are_applied_and_found_after_a_resta
     assert_eq!(machine.progress().borrow().snapshot, built.meta.last_log_id);
     let (index, _, batches) = content(std::fs::File::open(&found.snapshot.path).unwrap()).unwrap();
     assert_eq!((index, batches.len() as u64), (taken_at, taken_at - 1));
+}
+
+#[tokio::test]
+async fn a_snapshot_that_the_storage_cancels_is_repeated() {
+    let directory = tempfile::tempdir().unwrap();
+    let book = Arc::new(RecordingAdapter { cancellations: 1.into(), ..RecordingAdapter::default() });
+    let mut machine = open(&book, directory.path()).await;
+    machine.apply([members(1, [1]), write(2, 1)]).await.unwrap();
+    let built = machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    assert_eq!((built.meta.last_log_id, book.cancellations.load(Ordering::SeqCst)), (Some(id(2)), 0));
 }
 
 #[tokio::test]

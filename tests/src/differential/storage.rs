@@ -38,6 +38,8 @@ pub trait Storage {
     fn digest(&self) -> Digest;
     /// A snapshot of the content, which is read when it is written.
     fn snapshot(&self) -> Box<dyn Snapshot>;
+    /// The same, for a caller that retries.
+    fn retryable_snapshot(&self) -> Box<dyn Snapshot>;
     /// The directory that holds its files.
     fn directory(&self) -> &Path;
     /// Whether all changes have reached the backing store.
@@ -168,6 +170,10 @@ impl<A: Adapter> Storage for AdapterFixture<A> {
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
         self.adapter.snapshot().unwrap()
+    }
+
+    fn retryable_snapshot(&self) -> Box<dyn Snapshot> {
+        self.adapter.retryable_snapshot().unwrap()
     }
 
     fn digest(&self) -> Digest {

@@ -201,6 +201,10 @@ impl KiwiAdapter {
         SnapshotValues::begin(&self.index, &self.fetcher, &self.runtime, &self.gate, &self.losses)
     }
 
+    fn snapshot_with(&self, values: SnapshotValues) -> Result<Box<dyn Snapshot>, StorageError> {
+        Ok(Box::new(self.index.take_snapshot(Some(Box::new(move || Box::new(values))))?))
+    }
+
     /// The state of the connection. A Kiwi that has stopped answering is down long before a request times out.
     fn state(&self) -> ConnectionState {
         match (self.connection.borrow().clone(), self.client.liveness().hung_for()) {
@@ -447,9 +451,11 @@ impl Adapter for KiwiAdapter {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        let snapshot_values = self.snapshot_values();
-        let taken = self.index.take_snapshot(Some(Box::new(move || Box::new(snapshot_values))))?;
-        Ok(Box::new(taken))
+        self.snapshot_with(self.snapshot_values())
+    }
+
+    fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.snapshot_with(self.snapshot_values().retryable())
     }
 
     fn prepare_checkpoints(&self, directory: &Path, min_bytes: u64) {

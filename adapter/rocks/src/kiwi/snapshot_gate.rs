@@ -1,4 +1,5 @@
-//! The snapshot scans in progress. A key on Kiwi may change once each of them has passed it, or has a copy of its values.
+//! The snapshot scans in progress. A key on Kiwi may change once each of them has passed it, has a copy of its values, or
+//! is canceled.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,6 +21,8 @@ impl SnapshotGate {
             began: Instant::now(),
             progress: AtomicU64::new(0),
             is_released: AtomicBool::new(false),
+            is_retryable: AtomicBool::new(false),
+            is_canceled: AtomicBool::new(false),
             snapshot: OnceLock::new(),
             saved: OnceLock::new(),
             saving: Mutex::default(),
@@ -45,6 +48,9 @@ pub(super) struct Scan {
     /// The point of the name that it has reached.
     progress: AtomicU64,
     is_released: AtomicBool,
+    /// Whether it may be canceled.
+    pub(super) is_retryable: AtomicBool,
+    is_canceled: AtomicBool,
     pub(super) snapshot: OnceLock<SharedSnapshot>,
     pub(super) saved: OnceLock<SavedValues>,
     pub(super) saving: Mutex<Saving>,
@@ -58,6 +64,8 @@ pub(super) struct Saving {
     /// For saving all keys, before Kiwi is emptied.
     pub(super) cursor: RemoteCursor,
     pub(super) has_failed: bool,
+    /// When a flush first had to wait for the scan.
+    pub(super) blocking_since: Option<Instant>,
 }
 
 impl Scan {
@@ -74,6 +82,16 @@ impl Scan {
 
     pub(super) fn is_released(&self) -> bool {
         self.is_released.load(Ordering::Acquire)
+    }
+
+    /// Lets Kiwi change without the scan's values being saved. The scan fails at its next fetch.
+    pub(super) fn cancel(&self) {
+        self.is_canceled.store(true, Ordering::Release);
+        self.release();
+    }
+
+    pub(super) fn is_canceled(&self) -> bool {
+        self.is_canceled.load(Ordering::Acquire)
     }
 }
 

@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use adapter_api::error::{Outcome, Stop, StorageError};
@@ -25,6 +26,7 @@ use crate::embedded::offload::value_ref::ValuePointer;
 /// Attempts to fetch a value before the scan fails, and the delay between them.
 const TRIES: u32 = 20;
 const RETRY: Duration = Duration::from_millis(200);
+const CANCELED: &str = "it was canceled, because changes to Kiwi had to wait for it";
 
 /// Remote values for a scan in order: each fetch reads ahead, in this key and those after it. Blocking.
 pub(super) struct SnapshotValues {
@@ -58,6 +60,14 @@ impl SnapshotValues {
         }
     }
 
+    /// Allows the worker to cancel the scan.
+    pub(super) fn retryable(self) -> Self {
+        if let Some(scan) = &*self.scan.borrow() {
+            scan.0.is_retryable.store(true, Ordering::Relaxed);
+        }
+        self
+    }
+
     /// Whether the generation being scanned has been replaced.
     pub(super) fn is_replaced(&self) -> bool {
         !Arc::ptr_eq(&self.store, &self.index.store())
@@ -79,7 +89,12 @@ impl SnapshotValues {
             }
             let mut needs = vec![(id.clone(), pointer)];
             needs.extend(next(id)?);
-            match self.runtime.block_on(self.fetcher.fetch(needs)) {
+            let fetched = self.runtime.block_on(self.fetcher.fetch(needs));
+            // Checked after the fetch, so that a value which has changed meanwhile is not reported as lost.
+            if self.scan.borrow().as_ref().is_some_and(|scan| scan.0.is_canceled()) {
+                return Err(StorageError::engine("finish a snapshot")(CANCELED).into());
+            }
+            match fetched {
                 Ok(found) => {
                     last = None;
                     let mut prefetched = self.prefetched.borrow_mut();

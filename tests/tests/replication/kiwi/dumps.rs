@@ -88,14 +88,18 @@ fn kiwi_is_emptied_while_a_dump_waits() {
     }]);
 }
 
+/// Fills the storage, and puts a file in the way of the directory for the saved values.
+fn prevent_saving(storage: &mut dyn Storage) {
+    apply(storage, "MSET", pairs("string:", STRINGS, "old", 100));
+    storage.settle();
+    std::fs::write(storage.directory().join("index/saved"), "").unwrap();
+}
+
 #[test]
-fn changes_wait_for_a_dump_if_old_values_cannot_be_saved() {
+fn changes_wait_for_a_backup_if_old_values_cannot_be_saved() {
     engine::on_each_kiwi(|engine| {
         let storage = &mut *storage::on(engine);
-        apply(storage, "MSET", pairs("string:", STRINGS, "old", 100));
-        storage.settle();
-        // A file is in the way of the directory for the saved values.
-        std::fs::write(storage.directory().join("index/saved"), "").unwrap();
+        prevent_saving(storage);
         let (digest, snapshot) = (storage.digest(), storage.snapshot());
         apply(storage, "MSET", pairs("string:", STRINGS, "new", 100));
         // Values are saved only for a dump that is older than a quarter of a second.
@@ -105,4 +109,30 @@ fn changes_wait_for_a_dump_if_old_values_cannot_be_saved() {
         storage.settle();
         assert_ne!(storage.digest(), digest);
     });
+}
+
+fn check_cancellation(step: fn(&mut dyn Storage)) {
+    engine::on_each_kiwi(|engine| {
+        let storage = &mut *storage::on(engine);
+        prevent_saving(storage);
+        let snapshot = storage.retryable_snapshot();
+        step(storage);
+        storage.settle();
+        let error = snapshot.write(Origin::anywhere(), &mut std::io::sink()).unwrap_err();
+        assert!(error.to_string().contains("it was canceled"), "{error}");
+        let repeated = storage.retryable_snapshot().write(Origin::anywhere(), &mut std::io::sink());
+        assert_eq!(repeated.unwrap(), storage.digest());
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_routine_snapshot_that_blocks_changes_is_canceled() {
+    check_cancellation(|storage| apply(storage, "MSET", pairs("string:", STRINGS, "new", 100)));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_routine_snapshot_that_blocks_flushall_is_canceled() {
+    check_cancellation(|storage| apply(storage, "FLUSHALL", []));
 }

@@ -1,7 +1,9 @@
 //! Copy-on-write for snapshot scans: before a flush changes a key that a scan has not passed, the worker saves the values
-//! that the scan's snapshot points to. A flush therefore does not wait for the scan or its consumer.
+//! that the scan's snapshot points to. A flush therefore does not wait for the scan or its consumer. If saving fails, or
+//! takes too long before Kiwi is emptied, a scan that will be retried is canceled.
 
 use std::collections::{HashSet, VecDeque};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,6 +21,8 @@ use crate::kiwi::snapshot_gate::{Saving, Scan};
 const MIN_AGE: Duration = Duration::from_millis(250);
 /// The time that one flush spends on one scan. It defers the keys that are left.
 const TURN: Duration = Duration::from_secs(1);
+/// The longest that flushes wait for a retryable scan. Their pacing can delay them as long.
+const MAX_BLOCKING: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 /// Saved values do not take the last of the disk.
 const MIN_FREE_BYTES: u64 = 64 << 20;
@@ -62,6 +66,7 @@ impl Worker {
             while !scan.is_released() && Instant::now() < until {
                 self.save_round(store, scan, |saver| saver.save_next())?;
             }
+            note_blocking(scan, &mut scan.saving.lock().unwrap_or_else(PoisonError::into_inner));
         }
         Ok(scans.iter().all(|scan| scan.is_released()))
     }
@@ -74,8 +79,12 @@ impl Worker {
         round: impl FnOnce(&mut Saver<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let saving = &mut *scan.saving.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_possible = can_save(scan.began.elapsed(), store.free_bytes()) && !saving.has_failed;
+        let age = scan.began.elapsed();
+        let is_possible = can_save(age, store.free_bytes()) && !saving.has_failed;
         let Some(snapshot) = scan.snapshot.get().filter(|_| is_possible) else {
+            if age >= MIN_AGE {
+                note_blocking(scan, saving);
+            }
             std::thread::sleep(POLL);
             return Ok(());
         };
@@ -102,6 +111,18 @@ impl Worker {
 
 fn can_save(age: Duration, free_bytes: u64) -> bool {
     age >= MIN_AGE && free_bytes >= MIN_FREE_BYTES
+}
+
+/// Records that a flush waits for this scan, and cancels the scan if that has lasted too long.
+fn note_blocking(scan: &Scan, saving: &mut Saving) {
+    let blocked = saving.blocking_since.get_or_insert_with(Instant::now).elapsed();
+    if !scan.is_released() && must_cancel(scan.is_retryable.load(Ordering::Relaxed), blocked) {
+        scan.cancel();
+    }
+}
+
+fn must_cancel(is_retryable: bool, blocked: Duration) -> bool {
+    is_retryable && blocked >= MAX_BLOCKING
 }
 
 impl Saver<'_> {
@@ -170,5 +191,12 @@ mod tests {
         let ages = around(MIN_AGE.as_nanos() as u64).map(Duration::from_nanos);
         assert_eq!(ages.map(|age| can_save(age, u64::MAX)), [false, true, true]);
         assert_eq!(around(MIN_FREE_BYTES).map(|free| can_save(MIN_AGE, free)), [false, true, true]);
+    }
+
+    #[test]
+    fn only_a_retryable_scan_is_canceled_after_blocking_flushes() {
+        let times = around(MAX_BLOCKING.as_nanos() as u64).map(Duration::from_nanos);
+        assert_eq!(times.map(|blocked| must_cancel(true, blocked)), [false, true, true]);
+        assert!(!must_cancel(false, Duration::MAX));
     }
 }
