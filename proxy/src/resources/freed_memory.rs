@@ -11,13 +11,17 @@ use crate::metrics::resident_bytes;
 /// Below this budget, transparent huge pages and freed memory take too large a part of it.
 const LARGE_BUDGET: u64 = 2 << 30;
 /// How long the allocator keeps freed memory from that budget on, as Redis's does.
-const FREED_MEMORY_SECONDS: u8 = 10;
+const LONG_MS: u16 = 10_000;
+const SHORT_MS: u16 = 1000;
+/// The time while the budget is exceeded. With zero, every large buffer would be faulted in anew, which multiplies the
+/// CPU time of commands on large values.
+const BRIEF_MS: u16 = 10;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Lets the allocator trade memory for speed, unless the budget is small. In that case, it switches transparent huge pages
 /// off for this process: the allocator asks for them, and one used byte then keeps 2 MiB resident.
 pub(crate) fn tune_allocator(budget: Option<u64>) {
-    keep_freed_memory(seconds_to_keep(budget, 0));
+    keep_freed_memory(milliseconds_to_keep(budget, 0));
     #[cfg(target_os = "linux")]
     if is_small(budget)
         && let Err(error) = nix::sys::prctl::set_thp_disable(true)
@@ -26,10 +30,10 @@ pub(crate) fn tune_allocator(budget: Option<u64>) {
     }
 }
 
-/// Returns freed memory at once while the process exceeds its budget.
+/// Returns freed memory almost at once while the process exceeds its budget.
 pub(crate) async fn enforce(budget: Option<u64>) {
     while budget.is_some() {
-        keep_freed_memory(seconds_to_keep(budget, resident_bytes()));
+        keep_freed_memory(milliseconds_to_keep(budget, resident_bytes()));
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -38,11 +42,11 @@ fn is_small(budget: Option<u64>) -> bool {
     budget.is_some_and(|budget| budget < LARGE_BUDGET)
 }
 
-fn seconds_to_keep(budget: Option<u64>, resident: u64) -> u8 {
+fn milliseconds_to_keep(budget: Option<u64>, resident: u64) -> u16 {
     match budget {
-        Some(budget) if resident > budget => 0,
-        _ if is_small(budget) => 1,
-        _ => FREED_MEMORY_SECONDS,
+        Some(budget) if resident > budget => BRIEF_MS,
+        _ if is_small(budget) => SHORT_MS,
+        _ => LONG_MS,
     }
 }
 
@@ -51,29 +55,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_kept_above_the_budget() {
-        for (budget, usual) in [(300 << 20, 1), (LARGE_BUDGET, FREED_MEMORY_SECONDS)] {
-            let seconds =
-                [budget - 1, budget, budget + 1].map(|resident| seconds_to_keep(Some(budget), resident));
-            assert_eq!(seconds, [usual, usual, 0]);
+    fn little_is_kept_above_the_budget() {
+        for (budget, usual) in [(300 << 20, SHORT_MS), (LARGE_BUDGET, LONG_MS)] {
+            let times =
+                [budget - 1, budget, budget + 1].map(|resident| milliseconds_to_keep(Some(budget), resident));
+            assert_eq!(times, [usual, usual, BRIEF_MS]);
         }
-        assert_eq!(seconds_to_keep(None, u64::MAX), FREED_MEMORY_SECONDS);
+        assert_eq!(milliseconds_to_keep(None, u64::MAX), LONG_MS);
     }
 
     #[tokio::test(start_paused = true)]
     #[cfg(target_os = "linux")]
     async fn the_allocator_saves_memory_with_a_small_or_exceeded_budget() {
         use nix::sys::prctl::{get_thp_disable, set_thp_disable};
-        let seconds = || mimalloc::option_get(mimalloc::sys::mi_option_arena_purge_mult);
+        let milliseconds = || mimalloc::option_get(mimalloc::sys::mi_option_purge_delay);
         for (budget, is_disabled) in (LARGE_BUDGET - 1..).zip([true, false, false]) {
             assert_eq!(set_thp_disable(false), Ok(()));
             tune_allocator(Some(budget));
             assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
-            assert_eq!(seconds(), if is_disabled { 1 } else { FREED_MEMORY_SECONDS.into() });
+            assert_eq!(milliseconds(), if is_disabled { 1000 } else { 10_000 });
         }
-        for (budget, expected) in [(1, 0), (u64::MAX, FREED_MEMORY_SECONDS.into())] {
+        for (budget, expected) in [(1, 10), (u64::MAX, 10_000)] {
             assert!(tokio::time::timeout(CHECK_INTERVAL, enforce(Some(budget))).await.is_err());
-            assert_eq!(seconds(), expected);
+            assert_eq!(milliseconds(), expected);
         }
     }
 }
