@@ -131,14 +131,17 @@ impl Cluster {
                 let is_there = storage.ok && storage.detail.contains("; 0 changes");
                 is_there || !self.nodes[index].engine.is_kiwi()
             };
-            let (mut deadline, mut fewest) = (Instant::now() + WAIT_TIMEOUT, u64::MAX);
+            let (mut deadline, mut fewest) = (Instant::now() + WAIT_TIMEOUT, (u64::MAX, u64::MAX));
             loop {
                 let status = self.status(index);
                 // A large backlog may take as long as it keeps shrinking.
-                if status.is_some() && self.nodes[index].engine.is_kiwi() {
-                    let pending = self.backend(index, "pending_changes").parse().unwrap();
-                    if (1..fewest).contains(&pending) {
-                        (deadline, fewest) = (Instant::now() + WAIT_TIMEOUT, pending);
+                if let Some(status) = &status {
+                    let is_kiwi = self.nodes[index].engine.is_kiwi();
+                    let changes =
+                        if is_kiwi { self.backend(index, "pending_changes").parse().unwrap() } else { 0 };
+                    let backlog = (applied.saturating_sub(status.applied), changes);
+                    if backlog != (0, 0) && backlog < fewest {
+                        (deadline, fewest) = (Instant::now() + WAIT_TIMEOUT, backlog);
                     }
                 }
                 if status
