@@ -16,16 +16,12 @@ const { run, ioredis, nodeRedis, until } = require('./common.cjs');
 
 const PORTS = process.argv.slice(2).map(Number);
 
-/** A server that is tied to the others by an adapter. `subscribed` waits until a room's subscription is confirmed. */
-async function server(adapter, subscribed = async () => {}) {
+/** A server that is tied to the others by an adapter. */
+async function server(adapter) {
   const http = createServer();
   const server = new Server(http, { adapter });
   server.on('connection', (socket) => {
-    socket.on('join', async (room, joined) => {
-      await socket.join(room);
-      await subscribed();
-      joined();
-    });
+    socket.on('join', async (room, joined) => joined(await socket.join(room)));
     socket.on('say', (room, text) => server.to(room).emit('said', text));
   });
   server.on('add', (one, other, answer) => answer(one + other));
@@ -88,10 +84,6 @@ run(async () => {
   await areOne(readers);
 
   const client = (port) => nodeRedis({ url: `redis://127.0.0.1:${port}` });
-  const overShardChannels = async (port) => {
-    const subscriber = await client(port);
-    // This adapter subscribes to each room without waiting for the reply, which precedes that of a later PING.
-    return server(createShardedAdapter(await client(port), subscriber), () => subscriber.ping());
-  };
-  await areOne(await Promise.all(PORTS.map(overShardChannels)));
+  const overShardChannels = async (port) => createShardedAdapter(await client(port), await client(port));
+  await areOne(await Promise.all(PORTS.map(async (port) => server(await overShardChannels(port)))));
 });

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::classify::{Action, Kind, classify};
 use super::closed::Closed;
 use super::commands::group::Group;
-use super::commands::pubsub::publishes;
+use super::commands::pubsub::{changes_subscriptions, publishes};
 use super::{Connection, admission, paused, routing};
 use crate::local_commands;
 use crate::resp::Requests;
@@ -74,6 +74,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         if self.publisher.has_pending() && !publishes(found.spec) {
             self.answer_published().await?;
+        }
+        if self.store.joining.is_some() && !changes_subscriptions(found.spec) {
+            self.store.await_joining().await;
         }
         if self.socket.seat.is_reserved() && !local_commands::is_administrative(&found) {
             self.run_group(group).await?;

@@ -6,6 +6,7 @@ use adapter::{DatabaseKey, ReadCall, Reply, command};
 use bytes::Bytes;
 use conf::Consistency;
 use raft::{Handle, ReadError};
+use tokio::task::JoinHandle;
 
 use super::caller::Caller;
 use super::counts::Counts;
@@ -16,6 +17,8 @@ use crate::resp::errors::RespError;
 pub(crate) struct Store {
     /// The index of this pipeline's last committed write.
     committed: Option<u64>,
+    /// The task that puts the client's new subscriptions into effect.
+    pub(super) joining: Option<JoinHandle<()>>,
     /// The client has changed its subscriptions, and the log may not count them yet.
     pub(super) has_resubscribed: bool,
     /// Since when confirmations have been held for that.
@@ -34,9 +37,18 @@ impl Store {
         self.committed = None;
     }
 
+    /// Waits until this client's subscriptions are in effect on this node.
+    pub(super) async fn await_joining(&mut self) {
+        if let Some(task) = &mut self.joining {
+            let _ = task.await;
+            self.joining = None;
+        }
+    }
+
     /// Waits until scripts and transactions count this client's subscriptions. One wait serves a whole pipeline.
     pub(super) async fn await_subscriptions(&mut self, caller: &Caller) {
         if self.has_resubscribed {
+            self.await_joining().await;
             Box::pin(caller.shared.pubsub.in_log.flushed()).await;
             (self.has_resubscribed, self.held_since) = (false, None);
         }

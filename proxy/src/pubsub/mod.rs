@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`subscriptions`] | this node's subscription table |
 //! | [`subscribed`] | one client's subscriptions |
+//! | [`joining`] | subscriptions that wait for the log |
 //! | [`peer_request`] | peer requests and responses |
 //! | [`in_log`] | subscription counts in the log, and the order of messages from it |
 //! | [`peer_links`] | the send queues to the other members |
@@ -14,6 +15,7 @@
 //! entry ([`StorageEvents`](crate::pubsub::storage_events::StorageEvents)).
 
 mod in_log;
+mod joining;
 mod peer_links;
 mod peer_request;
 pub mod storage_events;

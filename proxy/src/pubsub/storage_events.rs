@@ -29,7 +29,7 @@ impl Listener for StorageEvents {
                 // Events from replaying the log after a restart are not new.
                 Event::Published { .. } | Event::Notified { .. } if !self.subscriptions.follows_log() => {}
                 Event::Published { channel, message, sharded } => {
-                    self.subscriptions.publish(channel, message, *sharded);
+                    self.subscriptions.publish_logged(channel, message, *sharded);
                 }
                 Event::Notified { class, name, key } if chosen.has(letter(*class)) => {
                     self.notify(chosen, name, key.database, &key.key);
@@ -48,10 +48,10 @@ impl StorageEvents {
         let channel =
             |about: &str, what: &[u8]| [format!("__{about}@{database}__:").as_bytes(), what].concat().into();
         if chosen.has(b'K') {
-            self.subscriptions.publish(&channel("keyspace", key), &name, false);
+            self.subscriptions.publish_logged(&channel("keyspace", key), &name, false);
         }
         if chosen.has(b'E') {
-            self.subscriptions.publish(&channel("keyevent", &name), key, false);
+            self.subscriptions.publish_logged(&channel("keyevent", &name), key, false);
         }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use adapter::Reply;
 use adapter::command::glob;
 use bytes::Bytes;
 use tokio::sync::Notify;
 
+use super::joining::Joining;
 use crate::clients::Client;
 
 /// The kind of a subscription.
@@ -37,6 +38,8 @@ type Subscribers = HashMap<Bytes, Vec<Arc<Client>>>;
 pub struct Subscriptions {
     /// By [`Kind`].
     table: RwLock<[Subscribers; 3]>,
+    /// Locked before the table, and held while a subscription moves there.
+    joining: Mutex<Joining>,
     /// Set once this node has caught up with the log for its first subscriber.
     follows_log: AtomicBool,
     /// The names whose counts have changed since they were last taken, if that is recorded.
@@ -65,11 +68,32 @@ impl Subscriptions {
     }
 
     pub(super) fn has_subscribers(&self) -> bool {
-        self.read().iter().any(|names| !names.is_empty())
+        let joining = self.joining();
+        !joining.is_empty() || self.read().iter().any(|names| !names.is_empty())
+    }
+
+    /// Keeps the client's new subscriptions from receiving the messages of the log, until [`Self::end_joining`].
+    pub(crate) fn begin_joining(&self, client: &Client) {
+        self.joining().begin(client);
+    }
+
+    /// Puts the client's new subscriptions into effect.
+    pub(crate) fn end_joining(&self, client: &Arc<Client>) {
+        let mut joining = self.joining();
+        for (kind, name) in joining.end(client) {
+            self.insert(kind, name, client);
+        }
     }
 
     /// Subscribes a client to a name, unless it already is subscribed.
     pub(super) fn add(&self, kind: Kind, name: Bytes, client: &Arc<Client>) {
+        let mut joining = self.joining();
+        if !joining.add(kind, &name, client) {
+            self.insert(kind, name, client);
+        }
+    }
+
+    fn insert(&self, kind: Kind, name: Bytes, client: &Arc<Client>) {
         let mut table = self.write();
         self.record(kind, &name);
         let clients = table[kind as usize].entry(name).or_default();
@@ -80,6 +104,7 @@ impl Subscriptions {
 
     /// Unsubscribes a client from a name.
     pub(super) fn remove(&self, kind: Kind, name: &Bytes, client: &Client) {
+        self.joining().remove(kind, name, client);
         let mut table = self.write();
         self.record(kind, name);
         let names = &mut table[kind as usize];
@@ -99,10 +124,22 @@ impl Subscriptions {
     /// Sends a message to the subscribers of its channel, and returns the number of deliveries. A client receives one
     /// copy per matching subscription.
     pub fn publish(&self, channel: &Bytes, message: &Bytes, sharded: bool) -> usize {
+        let mut joining = self.joining();
+        if !joining.is_empty() {
+            for (kind, name, client) in joining.take_matching(channel, sharded) {
+                self.insert(kind, name, &client);
+            }
+        }
+        drop(joining);
         self.publish_to(|_, _| true, channel, message, sharded)
     }
 
-    /// Like `publish`, but only to the subscribers that `is_for` accepts, given the matching pattern.
+    /// Sends a message from the log, which may be older than the subscriptions that are [`Joining`].
+    pub(super) fn publish_logged(&self, channel: &Bytes, message: &Bytes, sharded: bool) {
+        self.publish_to(|_, _| true, channel, message, sharded);
+    }
+
+    /// Sends a message to the subscribers that `is_for` accepts, given the matching pattern.
     pub(crate) fn publish_to(
         &self,
         is_for: impl Fn(&Client, Option<&Bytes>) -> bool,
@@ -187,6 +224,10 @@ impl Subscriptions {
     /// Starts delivering messages from the log.
     pub(super) fn follow_log(&self) {
         self.follows_log.store(true, Relaxed);
+    }
+
+    fn joining(&self) -> MutexGuard<'_, Joining> {
+        self.joining.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn read(&self) -> RwLockReadGuard<'_, [Subscribers; 3]> {

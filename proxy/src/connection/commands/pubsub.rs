@@ -5,12 +5,14 @@
 //!
 //! Pipelined `PUBLISH` commands overlap: one does not wait for other members before the next starts.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
 use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::JoinHandle;
 
 use crate::connection::Connection;
 use crate::connection::caller::Caller;
@@ -79,6 +81,11 @@ pub(crate) fn publishes(spec: &Spec) -> bool {
     matches!(spec.name, "publish" | "spublish")
 }
 
+/// Whether a command subscribes or unsubscribes.
+pub(crate) fn changes_subscriptions(spec: &Spec) -> bool {
+    change_of(spec).is_some()
+}
+
 /// The kind of subscription that a command changes, and whether it subscribes.
 fn change_of(spec: &Spec) -> Option<(Kind, bool)> {
     Some(match spec.name {
@@ -89,6 +96,23 @@ fn change_of(spec: &Spec) -> Option<(Kind, bool)> {
         "punsubscribe" => (Kind::Pattern, false),
         "sunsubscribe" => (Kind::Shard, false),
         _ => return None,
+    })
+}
+
+/// Catches up with the log for a client's new subscriptions. This runs beside the connection, which can so register its
+/// next subscription at once: clients such as Socket.IO publish without awaiting the confirmation.
+fn join(caller: &Caller) -> JoinHandle<()> {
+    let (shared, client) = (Arc::clone(&caller.shared), Arc::clone(&caller.client));
+    shared.pubsub.here.begin_joining(&client);
+    tokio::spawn(async move {
+        if shared.pubsub.here.follows_log() {
+            shared.pubsub.in_log.caught_up().await;
+        } else {
+            shared.pubsub.follow_log(&shared.handle).await;
+            // The log that was just applied may have turned keyspace notifications on.
+            shared.settings.refresh().await;
+        }
+        shared.pubsub.here.end_joining(&client);
     })
 }
 
@@ -106,12 +130,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if publishes(found.spec) {
             return self.publish_message(found, args).await;
         }
-        let Some(confirmations) = self.change_subscriptions(found, args).await else {
+        let Some(confirmations) = self.change_subscriptions(found, args) else {
             return self.run_front(found, args).await;
         };
         for confirmation in confirmations {
             self.socket.answer(&self.caller, &confirmation);
             if self.socket.is_due_for_count() {
+                self.store.await_joining().await;
                 self.socket.count_output(&self.caller).await?;
             }
         }
@@ -129,6 +154,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             true = self.socket.read_ahead(&self.caller) => {}
         }
         if since.elapsed() >= MAX_HOLD_TIME {
+            self.store.await_joining().await;
             self.store.held_since = None;
             self.socket.deliver(&self.caller);
             self.socket.send_now().await?;
@@ -136,13 +162,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(true)
     }
 
-    /// Runs a subscribe or unsubscribe command and returns its confirmations. Returns `None` for other commands.
-    pub(super) async fn change_subscriptions(&mut self, found: Found, args: &[&[u8]]) -> Option<Vec<Reply>> {
+    /// Runs a subscribe or unsubscribe command and returns its confirmations, which must not be sent before
+    /// `await_joining` returns. Returns `None` for other commands.
+    pub(super) fn change_subscriptions(&mut self, found: Found, args: &[&[u8]]) -> Option<Vec<Reply>> {
         let (kind, begins) = change_of(found.spec)?;
         self.counts.add(found);
         let (began, names) = (Instant::now(), &args[1..]);
-        let confirmations =
-            if begins { self.subscribe(kind, names).await } else { self.unsubscribe(kind, names) };
+        let confirmations = if begins { self.subscribe(kind, names) } else { self.unsubscribe(kind, names) };
         self.store.has_resubscribed = !self.caller.session.is_sentinel;
         // Show the command in `CLIENT LIST` only after it has taken effect.
         self.counts.show_last(&self.caller);
@@ -150,18 +176,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Some(confirmations)
     }
 
-    async fn subscribe(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
+    fn subscribe(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
         let bytes = self.caller.session.subscribed.as_ref().map_or(0, |subscribed| subscribed.bytes());
         if bytes + Subscribed::bytes_of(names) > self.caller.shared.config.load().limits.query_buffer_bytes {
             return vec![TOO_MANY];
         }
         let pubsub = &self.caller.shared.pubsub;
-        if !self.caller.session.is_sentinel && !pubsub.here.follows_log() {
-            pubsub.follow_log(&self.caller.shared.handle).await;
-            // The log that was just applied may have turned keyspace notifications on.
-            self.caller.shared.settings.refresh().await;
-        } else if !self.caller.session.is_sentinel && !self.store.has_resubscribed {
-            pubsub.in_log.caught_up().await;
+        let needs_barrier = !self.store.has_resubscribed || !pubsub.here.follows_log();
+        if !self.caller.session.is_sentinel && self.store.joining.is_none() && needs_barrier {
+            self.store.joining = Some(join(&self.caller));
         }
         let table = if self.caller.session.is_sentinel { &pubsub.of_sentinel } else { &pubsub.here };
         let new = || Box::new(Subscribed::new(table, &self.caller.client));

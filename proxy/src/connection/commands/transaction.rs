@@ -186,7 +186,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                         replies.push(Reply::from(stop));
                         continue;
                     }
-                    if let Some(confirmations) = self.change_subscriptions(found, &args).await {
+                    if let Some(confirmations) = self.change_subscriptions(found, &args) {
+                        self.store.await_joining().await;
                         replies.extend(confirmations);
                         is_early = true;
                         continue;

@@ -205,3 +205,34 @@ fn a_subscription_takes_effect_while_an_earlier_change_waits_for_the_log() {
     assert_eq!(Client::connect(cluster.ports()[leader]).ask(count), ":1");
     assert_eq!(message(&mut client), "x");
 }
+
+#[test]
+fn plain_messages_reach_subscriptions_that_still_wait_for_the_log() {
+    let timeouts = [("raft.election_timeout_min", "4s"), ("raft.election_timeout_max", "5s")];
+    let cluster = Cluster::start_with(&[Engine::Embedded; 2], &timeouts);
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let [mut client, mut publisher] = [(); 2].map(|()| Client::connect(cluster.ports()[1 - leader]));
+    cluster.signal(leader, Signal::SIGSTOP);
+    let began = Instant::now();
+    for (line, shown) in
+        [("SUBSCRIBE a", " sub=1"), ("PSUBSCRIBE b*", " psub=1"), ("SSUBSCRIBE c", " ssub=1")]
+    {
+        client.say(line);
+        wait_for(line, || publisher.ask("CLIENT LIST").contains(shown));
+    }
+    // The wait for the log would end after 3 s at the earliest.
+    assert!(began.elapsed() < Duration::from_secs(3));
+    publisher.check(&[("PUBLISH a 1", ":1"), ("PUBLISH bb 2", ":1"), ("SPUBLISH c 3", ":1")]);
+    cluster.signal(leader, Signal::SIGCONT);
+    for expected in [
+        r#"["subscribe", "a", :1]"#,
+        r#"["psubscribe", "b*", :2]"#,
+        r#"["ssubscribe", "c", :1]"#,
+        r#"["message", "a", "1"]"#,
+        r#"["pmessage", "b*", "bb", "2"]"#,
+        r#"["smessage", "c", "3"]"#,
+    ] {
+        assert_eq!(format!("{:?}", client.receive()), expected);
+    }
+}
