@@ -13,7 +13,7 @@ use checker::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-pub use self::inspect::{cpu_seconds, file_bytes, hangs, memory, sleeps, waits_for_disk};
+pub use self::inspect::{compaction_bytes, cpu_seconds, file_bytes, hangs, memory, sleeps, waits_for_disk};
 
 /// A child process, killed on drop.
 pub struct Process {

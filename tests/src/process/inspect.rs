@@ -53,7 +53,22 @@ pub fn sleeps(pid: u32, name: &str) -> f64 {
 
 /// The bytes that a process has read from files and written to them, cached or not.
 pub fn file_bytes(pid: u32) -> [u64; 2] {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap();
+    parse_io(&std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap())
+}
+
+/// The part of [`file_bytes`] that RocksDB's compactions have caused. Its flushes run on other threads.
+pub fn compaction_bytes(pid: u32) -> [u64; 2] {
+    let of_thread = |thread: std::fs::DirEntry| {
+        // A thread that has just exited has no files.
+        let read = |name| std::fs::read_to_string(thread.path().join(name)).ok();
+        read("comm").filter(|name| name.starts_with("rocksdb:low"))?;
+        Some(parse_io(&read("io")?))
+    };
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    threads.filter_map(of_thread).fold([0, 0], |sum, bytes| [sum[0] + bytes[0], sum[1] + bytes[1]])
+}
+
+fn parse_io(text: &str) -> [u64; 2] {
     ["rchar: ", "wchar: "]
         .map(|name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap())
 }

@@ -13,7 +13,7 @@ use tests::ask::ask;
 use tests::cluster::{Cluster, binary};
 use tests::disk_use::size_of_all;
 use tests::engine::{self, Engine};
-use tests::process::{self, file_bytes};
+use tests::process::{self, compaction_bytes, file_bytes};
 
 use self::memory::Cgroups;
 use self::workload::{Clients, KEY_BYTES, Seen};
@@ -136,18 +136,22 @@ fn measure_snapshot(cluster: &Cluster, keys: u64) {
     workload::create(&mut connection, (0..keys).step_by(99));
     settle(cluster);
     let (before, skipped, began) = (quiet_bytes(), newest() != first, Instant::now());
+    let compacted_before = compaction_bytes(pid);
     ask::<()>(&mut connection, "SAVE").unwrap();
-    let (after, took) = (file_bytes(pid), began.elapsed());
+    let (compacted_after, after, took) = (compaction_bytes(pid), file_bytes(pid), began.elapsed());
     let percent = |from: [u64; 2], to: [u64; 2]| {
         [0, 1].map(|kind| (to[kind] - from[kind]) as f64 * 100.0 / (keys * KEY_BYTES) as f64)
     };
+    // A compaction that is due starts with the snapshot's flush. How far it gets meanwhile depends on the scheduler.
+    let compacted = percent(compacted_before, compacted_after);
     println!(
-        "snapshot after 1 %: {took:.1?}; it reads and writes {:.2?} % of the data, {:.2?} % with the changes and compactions",
+        "snapshot after 1 %: {took:.1?}; it reads and writes {:.2?} % of the data, of which compactions {compacted:.2?} %; \
+         {:.2?} % with the changes and all compactions",
         percent(before, after),
         percent(start, quiet_bytes()),
     );
     assert!(!skipped && newest() > first, "the measured snapshot is the first one after the changes");
-    assert!(percent(before, after).iter().sum::<f64>() < 5.0);
+    assert!(percent(before, after).iter().sum::<f64>() - compacted.iter().sum::<f64>() < 5.0);
     ask::<()>(&mut connection, &format!("CONFIG SET raft.snapshot_log_bytes {}", limit[1])).unwrap();
 }
 
