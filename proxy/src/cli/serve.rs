@@ -113,7 +113,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     install_observers(&audit);
     let node = async {
-        tokio::spawn(freed_memory::enforce(budget));
+        tokio::spawn(freed_memory::enforce(budget, Some(available()).filter(|bytes| *bytes > 0)));
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
             served = serve(reloader, preflight, listeners, ports, descriptors, until_stdin_closes) => served,

@@ -16,12 +16,14 @@ const SHORT_MS: u16 = 1000;
 /// The time while the budget is exceeded. With zero, every large buffer would be faulted in anew, which multiplies the
 /// CPU time of commands on large values.
 const BRIEF_MS: u16 = 10;
+/// Beyond this share of the available memory, nothing is kept despite that cost: the kernel might end the process.
+const CRITICAL_PERCENT: u64 = 75;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Lets the allocator trade memory for speed, unless the budget is small. In that case, it switches transparent huge pages
 /// off for this process: the allocator asks for them, and one used byte then keeps 2 MiB resident.
 pub(crate) fn tune_allocator(budget: Option<u64>) {
-    keep_freed_memory(milliseconds_to_keep(budget, 0));
+    keep_freed_memory(milliseconds_to_keep(budget, None, 0));
     #[cfg(target_os = "linux")]
     if is_small(budget)
         && let Err(error) = nix::sys::prctl::set_thp_disable(true)
@@ -30,10 +32,10 @@ pub(crate) fn tune_allocator(budget: Option<u64>) {
     }
 }
 
-/// Returns freed memory almost at once while the process exceeds its budget.
-pub(crate) async fn enforce(budget: Option<u64>) {
+/// Returns freed memory sooner while the process exceeds its budget.
+pub(crate) async fn enforce(budget: Option<u64>, available: Option<u64>) {
     while budget.is_some() {
-        keep_freed_memory(milliseconds_to_keep(budget, resident_bytes()));
+        keep_freed_memory(milliseconds_to_keep(budget, available, resident_bytes()));
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -42,8 +44,10 @@ fn is_small(budget: Option<u64>) -> bool {
     budget.is_some_and(|budget| budget < LARGE_BUDGET)
 }
 
-fn milliseconds_to_keep(budget: Option<u64>, resident: u64) -> u16 {
+fn milliseconds_to_keep(budget: Option<u64>, available: Option<u64>, resident: u64) -> u16 {
+    let is_critical = available.is_some_and(|available| resident > available / 100 * CRITICAL_PERCENT);
     match budget {
+        Some(budget) if resident > budget && is_critical => 0,
         Some(budget) if resident > budget => BRIEF_MS,
         _ if is_small(budget) => SHORT_MS,
         _ => LONG_MS,
@@ -57,11 +61,19 @@ mod tests {
     #[test]
     fn little_is_kept_above_the_budget() {
         for (budget, usual) in [(300 << 20, SHORT_MS), (LARGE_BUDGET, LONG_MS)] {
-            let times =
-                [budget - 1, budget, budget + 1].map(|resident| milliseconds_to_keep(Some(budget), resident));
+            let times = [budget - 1, budget, budget + 1]
+                .map(|resident| milliseconds_to_keep(Some(budget), None, resident));
             assert_eq!(times, [usual, usual, BRIEF_MS]);
         }
-        assert_eq!(milliseconds_to_keep(None, u64::MAX), LONG_MS);
+        assert_eq!(milliseconds_to_keep(None, Some(1), u64::MAX), LONG_MS);
+    }
+
+    #[test]
+    fn nothing_is_kept_above_the_budget_and_near_the_limit() {
+        let times =
+            |budget| [749, 750, 751].map(|resident| milliseconds_to_keep(Some(budget), Some(1000), resident));
+        assert_eq!(times(600), [BRIEF_MS, BRIEF_MS, 0]);
+        assert_eq!(times(900), [SHORT_MS; 3]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -75,8 +87,8 @@ mod tests {
             assert_eq!(get_thp_disable(), Ok(is_disabled), "{budget}");
             assert_eq!(milliseconds(), if is_disabled { 1000 } else { 10_000 });
         }
-        for (budget, expected) in [(1, 10), (u64::MAX, 10_000)] {
-            assert!(tokio::time::timeout(CHECK_INTERVAL, enforce(Some(budget))).await.is_err());
+        for (budget, available, expected) in [(1, None, 10), (1, Some(1), 0), (u64::MAX, None, 10_000)] {
+            assert!(tokio::time::timeout(CHECK_INTERVAL, enforce(Some(budget), available)).await.is_err());
             assert_eq!(milliseconds(), expected);
         }
     }
