@@ -42,10 +42,10 @@ impl Header {
         blocks
     }
 
-    /// Returns `None` for a file that was never written.
+    /// Returns `None` for a new file whose header was not written, or only in part.
     pub(super) fn decode(path: &Path, file: &[u8]) -> Result<Option<Self>, ReadError> {
         let (content, rest) = file.split_at_checked(HEADER_BYTES).unwrap_or_default();
-        if content.iter().all(|byte| *byte == 0) {
+        if rest.len() < size_of::<u32>() || content.iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
         let is_whole = rest.first_chunk() == Some(&crc32c::crc32c(content).to_le_bytes());
@@ -102,4 +102,18 @@ impl<'a> Record<'a> {
 fn checksum(data: DataId, head: &[u8], content: &[u8]) -> u32 {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&data.0.to_le_bytes()), head);
     crc32c::crc32c_append(crc, content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_of_a_header_counts_as_none() {
+        let mut header = Header { data: DataId(7), first: 3, follows: 2, kept: 1 }.encode();
+        for length in 0..=HEADER_BYTES + 5 {
+            let found = Header::decode(Path::new("journal"), &header.whole()[..length]).unwrap();
+            assert_eq!(found.is_some(), length >= HEADER_BYTES + 4, "{length} bytes");
+        }
+    }
 }

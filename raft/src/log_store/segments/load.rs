@@ -42,12 +42,13 @@ pub(in crate::log_store) fn load(
         File::open(&path)
             .and_then(|file| file.take(SECTOR as u64).read_to_end(&mut sector))
             .map_err(unreadable)?;
-        // A crash may leave a new file without its header.
-        if sector.iter().all(|byte| *byte == 0) {
+        let header = Header::decode(&sector);
+        // A power cut may leave a new file without its header, or with a part of it. If the log needs this segment, it
+        // is found missing below.
+        if header.is_none() && (sector.len() < SECTOR || sector.iter().all(|byte| *byte == 0)) {
             spare.push(path);
             continue;
         }
-        let header = Header::decode(&sector);
         let header = header.ok_or_else(|| damaged(format!("the header of {} is damaged", path.display())))?;
         if header.data != data {
             return Err(OpenError::Foreign {

@@ -231,6 +231,28 @@ async fn a_torn_last_record_is_dropped_and_a_corrupt_earlier_one_is_refused() {
 }
 
 #[tokio::test]
+async fn a_new_segment_with_a_part_of_its_header_loses_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    append_each(&mut finalized(directory.path(), Durability::Fsync), 1..=3, 100).await;
+    // The next start creates a file.
+    let next = crash(directory.path());
+    drop(reopen(next.path()).unwrap());
+    let new = named(next.path(), "segment-").pop().unwrap();
+    let bytes = fs::read(&new).unwrap();
+    let end = written(&bytes[..512]) + 1;
+    for length in [0, 1, 5, end / 2, end - 4, end - 1, end, 511, 512, 4095] {
+        let torn = crash(directory.path());
+        let path = torn.path().join("log").join(new.file_name().unwrap());
+        assert!(!path.exists());
+        fs::write(path, &bytes[..length]).unwrap();
+        let mut log = reopen(torn.path()).unwrap_or_else(|error| panic!("{length} bytes: {error}"));
+        append(&mut log, 2, 4..=4).await;
+        drop(log);
+        assert_eq!(indexes(&mut reopen(torn.path()).unwrap()).await, [1, 2, 3, 4], "{length} bytes");
+    }
+}
+
+#[tokio::test]
 async fn unsynced_records_after_a_lost_one_never_come_back() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = finalized(directory.path(), Durability::OsCache);
@@ -260,6 +282,8 @@ async fn a_missing_truncated_or_foreign_segment_is_refused_and_a_corrupt_one_fai
     };
     for at in 0..4 {
         let error = refusal(&|files| fs::remove_file(&files[at]).unwrap());
+        assert!(error.contains(&format!("segment {} is missing", at + 1)), "{error}");
+        let error = refusal(&|files| edit(&files[at], |bytes| bytes.truncate(20)));
         assert!(error.contains(&format!("segment {} is missing", at + 1)), "{error}");
     }
     let error = refusal(&|files| edit(&files[1], |bytes| bytes.truncate(SEGMENT / 2)));
