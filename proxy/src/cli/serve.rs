@@ -97,7 +97,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         storage = settings::storage(&loaded.config),
         "raft-proxy starts"
     );
-    let budget = loaded.config.node.cache_memory.bytes(available());
+    let memory = available();
+    let budget = loaded.config.node.cache_memory.bytes(memory);
     freed_memory::tune_allocator(budget);
     let audit = Audit::open(&loaded)?;
     let certificates = preflight.certificates.iter().map(ToString::to_string);
@@ -113,7 +114,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     install_observers(&audit);
     let node = async {
-        tokio::spawn(freed_memory::enforce(budget, Some(available()).filter(|bytes| *bytes > 0)));
+        tokio::spawn(freed_memory::enforce(budget, (memory > 0).then_some(memory)));
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
             served = serve(reloader, preflight, listeners, ports, descriptors, until_stdin_closes) => served,
