@@ -30,7 +30,7 @@ TESTS ?=
 FUZZ ?= 60
 FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest json json-path cbor bloom pubsub handshake certificate
 
-.PHONY: help demo build test unit lint failover stress proof prove fuzz bench deny python node deps-build deps-test deps-bench
+.PHONY: help demo build test unit lint failover stress prove fuzz bench deny python node deps-build deps-test deps-bench
 
 help:
 	@echo 'Everyday'
@@ -178,7 +178,7 @@ test-console: console-tools
 
 lint: python node
 	cargo fmt --all --check
-	shellcheck .ci/run $(filter-out %.py %.sh %/released-api,$(wildcard scripts/*))
+	shellcheck .ci/run $(filter-out %.py %.sh,$(wildcard scripts/*))
 	$(PYTHON_ENV)/bin/ruff check --no-cache scripts
 	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null scripts
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
@@ -299,9 +299,6 @@ test-scale: export SCALE_MB ?= 800 8000
 test-scale: export ENGINES ?= embedded
 test-scale: deps-test-all
 	TEST_PROFILE=prove $(RUN_TIERS) test-scale --no-capture
-
-# The name in release 0.2.0.
-proof: stress
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again.
 # Network, disk and clock faults need root.
