@@ -6,8 +6,11 @@
 /// The first version, which is assumed for positions and logs that record none.
 pub const FIRST: u16 = 1;
 
+/// The newest version of the previous release, which is the oldest that a node serves clients at.
+pub const PREVIOUS: u16 = 7;
+
 /// The newest implemented version.
-pub const CURRENT: u16 = 7;
+pub const CURRENT: u16 = 8;
 
 // Version 2.
 
