@@ -19,18 +19,23 @@ type Settings = &'static [(&'static str, &'static str)];
 const CRASHED: &str = "crashed";
 /// A member on the example plug-in.
 const BYTE_MAP: &str = "byte-map";
+/// A member beside a Kiwi, with an archive of its values.
+const KIWI_MEMBER: &str = "kiwi-member";
+/// The members that archive their logs and keep a metric history, each with the file name of its backup.
+const BACKED_UP: [(&str, &str); 2] = [("member", "backup.snap"), (KIWI_MEMBER, "kiwi-backup.snap")];
 
 /// The fixture directories, each with its engine and required settings.
-const FIXTURES: [(&str, Engine, Settings); 5] = [
+const FIXTURES: [(&str, Engine, Settings); 6] = [
     ("member", Engine::Embedded, &[]),
     (CRASHED, Engine::Embedded, &[]),
     ("alone", Engine::Embedded, &[("cluster.enabled", "false")]),
     ("beside-kiwi", Engine::StandIn, &[("storage.keep_values", "0")]),
     (BYTE_MAP, Engine::Redb, &[]),
+    (KIWI_MEMBER, Engine::StandIn, &[("storage.keep_values", "0"), ("raft.incremental_snapshot_bytes", "0")]),
 ];
 
 /// The folders of `tests/stored`, oldest first.
-const RELEASES: [&str; 4] = ["0.1.0", "962ff66", "80ee39d", "a5319ab"];
+const RELEASES: [&str; 5] = ["0.1.0", "962ff66", "80ee39d", "a5319ab", "2e1ef845"];
 
 /// Every type, long and short, with and without deadlines.
 const CONTENT: &[&str] = &[
@@ -95,6 +100,12 @@ fn write_large_content(connection: &mut redis::Connection, round: u32) {
         ask::<()>(connection, &format!("VADD large:VADD VALUES 3 {number} {round} 1 {name}")).unwrap();
         ask::<()>(connection, &format!("BF.ADD large:BF.ADD {name}")).unwrap();
     }
+    // Edits this far from both ends split the list into spans.
+    let list = format!("split:{round}");
+    redis::cmd("RPUSH").arg(&list).arg(Vec::from_iter(0..2000)).exec(connection).unwrap();
+    for edit in ["LINSERT {} BEFORE 700 inserted", "LREM {} 1 1300"] {
+        ask::<()>(connection, &edit.replace("{}", &list)).unwrap();
+    }
     ask::<redis::Value>(connection, &format!("JSON.ARRAPPEND document $.list {round}")).unwrap();
     if round == 1 {
         redis::cmd("SET").arg("uploaded").arg(vec![b'x'; 2_200_000]).exec(connection).unwrap();
@@ -154,12 +165,16 @@ fn generate_fixtures() {
     fs::create_dir_all(&version).unwrap();
     for (kept, engine, settings) in FIXTURES {
         let mut cluster = Cluster::prepare(&[engine], settings);
-        if kept == "member" {
+        let backup = BACKED_UP.iter().find(|(name, _)| *name == kept).map(|(_, file)| version.join(file));
+        if backup.is_some() {
             cluster = with_archive_and_history(cluster);
         }
         cluster.launch_each();
         wait_for("it serves", || ask::<String>(&mut cluster.connect(0), "SET serves yes").is_ok());
-        if kept == "member" {
+        if kept == KIWI_MEMBER {
+            wait_for("the archive of values", || cluster.backend(0, "snapshots") == "incremental");
+        }
+        if backup.is_some() {
             wait_for("a backup", || backup_info(&cluster, "backup_last_success_time") > 0);
         }
         write_content(&cluster);
@@ -167,11 +182,11 @@ fn generate_fixtures() {
             cluster.settle();
         }
         let of = digest(&cluster);
-        if kept == "member" {
+        if let Some(file) = backup {
             let applied = cluster.status(0).unwrap().applied;
             wait_for("the archive", || backup_info(&cluster, "backup_archived_index") >= applied);
             wait_for("a sample", || has_metric_history(&cluster));
-            let (from, file) = (format!("127.0.0.1:{}", cluster.nodes[0].port), version.join("backup.snap"));
+            let from = format!("127.0.0.1:{}", cluster.nodes[0].port);
             let taken =
                 Command::new(binary()).args(["backup", "--force", "--from", &from]).arg(&file).output();
             let taken = taken.unwrap();
@@ -249,6 +264,7 @@ fn directories_of_earlier_versions_open_with_all_their_data() {
         let first = match kept {
             CRASHED => "962ff66",
             BYTE_MAP => "a5319ab",
+            KIWI_MEMBER => "2e1ef845",
             _ => "0.1.0",
         };
         for version in versions_since(first) {
