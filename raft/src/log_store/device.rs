@@ -1,8 +1,5 @@
 //! Where the log is stored: in [files](super::disk), or on a simulated disk.
 
-use adapter::rocksdb_failure::{self, Cause};
-
-use std::any::Any;
 use std::ops::Range;
 use std::path::Path;
 
@@ -13,7 +10,7 @@ use crate::task::boxed::Boxed;
 use crate::types::{Entry, LogId, Vote};
 
 /// An open log. One writer and any number of readers use it at the same time. Calls may block.
-pub trait Device: Any + Send + Sync {
+pub trait Device: Send + Sync {
     /// The log's directory.
     fn path(&self) -> &Path;
 
@@ -37,16 +34,13 @@ pub trait Device: Any + Send + Sync {
     /// indexes are skipped.
     fn read(&self, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>>;
 
-    /// Frees the space of the entries before `end`, whose purge is durable.
-    fn drop_files_before(&self, _end: u64) -> DiskResult<()> {
+    /// Frees the space of the entries whose purge is durable.
+    fn drop_purged_files(&self) -> DiskResult<()> {
         Ok(())
     }
 
-    /// Sets whether [`Self::drop_files_before`] keeps files for reuse.
+    /// Sets whether [`Self::drop_purged_files`] keeps files for reuse.
     fn keep_spare_files(&self, _keeps: bool) {}
-
-    /// Lets the log switch to segments, after which earlier releases cannot open it.
-    fn allow_segments(&self) {}
 
     /// The free space, if it is known.
     fn free_bytes(&self) -> Option<u64> {
@@ -57,7 +51,7 @@ pub trait Device: Any + Send + Sync {
 /// The state of a log when it is opened.
 #[derive(Debug, Default)]
 pub struct Recovered {
-    /// The log's data ID. `None` for a new log and for format 1.
+    /// The log's data ID. `None` for a new log.
     pub data: Option<DataId>,
     /// The last vote.
     pub vote: Option<Vote>,
@@ -100,17 +94,6 @@ pub enum Change<'a> {
 /// Why an operation has failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum DiskError {
-    /// A RocksDB error.
-    #[error(transparent)]
-    RocksDb(#[from] rocksdb::Error),
-    /// A value of `meta` cannot be written or read.
-    #[error("`{key}` is malformed: {reason}")]
-    Meta {
-        /// The key of the value.
-        key: String,
-        /// The serialization error.
-        reason: postcard::Error,
-    },
     /// A stored entry cannot be decoded, or has the wrong index.
     #[error("entry {index}: {reason}")]
     Entry {
@@ -119,15 +102,6 @@ pub enum DiskError {
         /// A description of the corruption.
         reason: String,
     },
-    /// An entry's key is not a valid index.
-    #[error("an entry's key is malformed")]
-    Key,
-    /// The log lacks one of its column families.
-    #[error("the column family `{0}` is missing")]
-    NoFamily(String),
-    /// The journal cannot be written.
-    #[error("its journal cannot be written: {0}")]
-    Journal(String),
     /// The segments cannot be written.
     #[error("its segments cannot be written: {0}")]
     Segments(String),
@@ -145,13 +119,7 @@ pub enum DiskError {
 impl DiskError {
     /// Whether the log holds something other than what was written.
     pub(crate) fn is_corruption(&self) -> bool {
-        match self {
-            Self::RocksDb(error) => rocksdb_failure::cause(error) == Cause::Damaged,
-            Self::Meta { .. } | Self::Entry { .. } | Self::Key | Self::NoFamily(_) => true,
-            Self::Journal(_) | Self::Segments(_) | Self::Unusable | Self::Extent(_) | Self::Unreadable(_) => {
-                false
-            }
-        }
+        matches!(self, Self::Entry { .. })
     }
 }
 

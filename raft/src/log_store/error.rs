@@ -3,8 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use adapter::rocksdb_failure::{self, Cause};
-
+use super::device::DiskError;
 use crate::data_dir::data_id::DataId;
 
 /// Advice for a node that has lost acknowledged entries or its vote.
@@ -128,17 +127,14 @@ impl OpenError {
         }
     }
 
-    pub(super) fn from_rocksdb(path: &Path, error: &rocksdb::Error) -> Self {
-        let (path, reason) = (path.to_owned(), error.to_string());
-        match rocksdb_failure::cause(error) {
-            Cause::Locked => Self::Locked { path },
-            Cause::DiskFull => Self::DiskFull { path, reason },
-            Cause::Damaged => Self::Damaged { path, reason },
-            Cause::Other => Self::Other { path, reason },
+    pub(crate) fn from_disk(path: &Path, error: &DiskError) -> Self {
+        match error.is_corruption() {
+            true => Self::damaged(path, error),
+            false => Self::Other { path: path.to_owned(), reason: error.to_string() },
         }
     }
 
-    pub(super) fn from_io(path: &Path, error: &io::Error) -> Self {
+    pub(crate) fn from_io(path: &Path, error: &io::Error) -> Self {
         let (path, reason) = (path.to_owned(), error.to_string());
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::DiskFull { path, reason },
@@ -146,7 +142,7 @@ impl OpenError {
         }
     }
 
-    pub(super) fn damaged(path: &Path, reason: impl ToString) -> Self {
+    pub(crate) fn damaged(path: &Path, reason: impl ToString) -> Self {
         Self::Damaged { path: path.to_owned(), reason: reason.to_string() }
     }
 }

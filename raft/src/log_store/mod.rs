@@ -5,11 +5,9 @@
 //! | [`claim`] | verifies the log's identity and completeness at open |
 //! | [`options`] | configuration |
 //! | [`core`] | state shared by the store, its readers and its writer |
-//! | [`key`] | metadata keys |
 //! | [`device`] | the disk interface, which the simulator replaces |
-//! | [`disk`] | the two layouts on disk, and the switch between them |
-//! | [`segments`] | the layout from cluster version 5 on: append-only files |
-//! | [`database`], [`journal`], [`journal_writer`] | the earlier layout: RocksDB with a write-ahead journal |
+//! | [`disk`] | the real disk |
+//! | [`segments`] | the append-only files that hold the log |
 //! | [`append_file`], [`blocks`] | durable appends in one system call |
 //! | [`extent`] | the log's high-water mark, in a separate file |
 //! | [`hold`] | purges that wait for the log archive |
@@ -40,7 +38,6 @@ mod append_file;
 mod blocks;
 mod claim;
 mod core;
-mod database;
 pub mod device;
 mod disk;
 pub(crate) mod durable;
@@ -48,14 +45,11 @@ mod early;
 mod error;
 mod extent;
 mod hold;
-mod journal;
-mod journal_writer;
-mod key;
 mod offline;
 mod options;
 mod queue;
 mod reader;
-mod segments;
+pub(crate) mod segments;
 mod timing;
 mod window;
 mod writer;
@@ -72,6 +66,7 @@ use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub(crate) use self::disk::{LOCK_FILE, directory, lock};
 pub use self::error::OpenError;
 pub use self::hold::LogHold;
 pub use self::options::Options;
@@ -102,12 +97,11 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the journal or the newest segment.
+    /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the newest segment.
     pub fn open(data_dir: &Path, options: Options) -> Result<Self, OpenError> {
-        let path = data_dir.join("log");
+        let path = directory(data_dir);
         let (disk, recovered) = match host::simulated() {
             Some(host) => host.open_log(&path)?,
-            None if options.data.is_some() && !Disk::is_there(&path) => return Err(OpenError::Lost { path }),
             None => Disk::open(&path, &options).map(|(disk, recovered)| (Box::new(disk) as _, recovered))?,
         };
         let (data, extent) = claim::identify(&path, &extent::path(data_dir), &*disk, &recovered, &options)?;

@@ -21,7 +21,7 @@ pub struct Options {
     /// The maximum bytes that [`openraft::RaftLogReader::limited_get_log_entries`] returns, unless a single entry is
     /// larger.
     pub max_append_bytes: usize,
-    /// The size of a segment or journal file. The latter determines how much RocksDB buffers before a flush.
+    /// The size of a segment.
     pub write_buffer_bytes: usize,
     /// Bytes of purged segments that are kept for reuse.
     pub spare_bytes: u64,

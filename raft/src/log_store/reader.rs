@@ -49,13 +49,6 @@ impl LogReader {
         self.shared.early.applied(index, members);
     }
 
-    /// This cluster version is committed. The log may use its formats from now on.
-    pub(crate) fn reached_version(&self, version: u16) {
-        if version >= crate::version::WITH_SEGMENTS {
-            self.shared.disk.allow_segments();
-        }
-    }
-
     /// Subscribes to appends. An entry can be read as soon as it is announced, before it is durable.
     pub(crate) fn appends(&self) -> watch::Receiver<()> {
         self.shared.appends.subscribe()

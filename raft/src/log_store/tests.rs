@@ -7,25 +7,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use adapter::CommandBuffer;
-use bytes::BytesMut;
 use conf::Durability;
 use openraft::storage::RaftLogStorageExt;
 use openraft::{CommittedLeaderId, EntryPayload, RaftLogReader};
-use rocksdb::WriteBatch;
 
 use super::*;
-use crate::codec::encode_entry;
 
 mod limits;
 mod losses;
 mod segments;
 
 const OWN: NodeId = 1;
-
-fn database(log: &LogStore) -> &database::Database {
-    let device: &dyn std::any::Any = &*log.shared.disk;
-    &device.downcast_ref::<Disk>().unwrap().database
-}
 
 fn options() -> Options {
     let raft = conf::Raft { max_append_bytes: 1000, entry_cache_bytes: 1 << 20, ..conf::Raft::default() };
@@ -67,7 +59,7 @@ fn crash(data_dir: &Path) -> tempfile::TempDir {
     copy
 }
 
-/// Retries if RocksDB adds or removes files during the copy, because no crash could leave such a mixed state.
+/// Retries if files are added or removed during the copy, because no crash could leave such a mixed state.
 fn copy_log(from: &Path, to: &Path) {
     let (from, to) = (from.join("log"), to.join("log"));
     let names =
@@ -84,9 +76,9 @@ fn copy_log(from: &Path, to: &Path) {
     }
 }
 
-/// Returns the path, content and approximate end of the journal of a log that was opened once.
-fn journal(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
-    let path = data_dir.join("log/journal-0");
+/// Returns the path, content and approximate end of the first segment of a log that was opened once.
+fn first_segment(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
+    let path = data_dir.join("log/segment-00000001");
     let bytes = std::fs::read(&path).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     (path, bytes, end)
@@ -156,7 +148,7 @@ async fn a_torn_record_is_discarded_and_earlier_ones_are_kept() {
     append(&mut log, 1, 1..=4).await;
     append(&mut log, 1, 5..=5).await;
     let crashed = crash(directory.path());
-    let (path, mut bytes, end) = journal(crashed.path());
+    let (path, mut bytes, end) = first_segment(crashed.path());
     bytes[end - 30..].fill(0);
     std::fs::write(&path, bytes).unwrap();
     let mut again = open(crashed.path());
@@ -173,30 +165,12 @@ async fn corruption_before_the_tail_is_refused() {
         append(&mut log, 1, index..=index).await;
     }
     let crashed = crash(directory.path());
-    let (path, mut bytes, end) = journal(crashed.path());
+    let (path, mut bytes, end) = first_segment(crashed.path());
     let middle = (end + 4096) / 2;
     bytes[middle..middle + 16].iter_mut().for_each(|byte| *byte ^= 1);
     std::fs::write(&path, bytes).unwrap();
     let error = LogStore::open(crashed.path(), options()).err().unwrap();
     assert!(matches!(error, OpenError::Damaged { .. }), "{error}");
-}
-
-#[tokio::test]
-async fn the_error_for_a_corrupt_entry_names_its_index() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut log = open(directory.path());
-    append(&mut log, 1, 1..=9).await;
-    let mut frame = BytesMut::new();
-    encode_entry(&entry(1, 4, 100), &mut frame);
-    frame[40] ^= 1;
-    let mut batch = WriteBatch::default();
-    database(&log).put_entry(&mut batch, 4, &frame).unwrap();
-    database(&log).write(batch, true).unwrap();
-    drop(log);
-    let mut again = open(directory.path());
-    assert_eq!(again.try_get_log_entries(1..4).await.unwrap().len(), 3);
-    let error = again.try_get_log_entries(1..9).await.unwrap_err().to_string();
-    assert!(error.contains("entry 4: the entry is damaged"), "{error}");
 }
 
 #[tokio::test]
@@ -324,7 +298,7 @@ async fn a_limited_read_is_bounded_by_bytes_and_never_empty() {
 #[tokio::test]
 async fn a_purge_frees_disk_space() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = open(directory.path());
+    let mut log = LogStore::open(directory.path(), Options { spare_bytes: 0, ..options() }).unwrap();
     for index in 1..=300 {
         log.blocking_append([entry(1, index, 100_000)]).await.unwrap();
     }
@@ -333,7 +307,7 @@ async fn a_purge_frees_disk_space() {
     log.purge(id(1, 299)).await.unwrap();
     log.snapshot_made();
     assert_eq!(log.log_bytes(), 0);
-    // RocksDB deletes the files asynchronously.
+    // The files are deleted in the background.
     for _ in 0..100 {
         if disk_usage(directory.path()) < 8_000_000 {
             break;
@@ -368,18 +342,6 @@ async fn a_log_that_is_open_cannot_be_opened_again() {
     let error = LogStore::open(directory.path(), options()).err().unwrap();
     let path = directory.path().join("log");
     assert_eq!(error, OpenError::Locked { path });
-}
-
-#[test]
-fn a_newer_format_is_not_reported_as_corruption() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = open(directory.path());
-    let mut batch = WriteBatch::default();
-    database(&log).put_meta(&mut batch, key::FORMAT, &9u32).unwrap();
-    database(&log).write(batch, true).unwrap();
-    drop(log);
-    let error = LogStore::open(directory.path(), options()).err().unwrap();
-    assert_eq!(error, OpenError::Format { path: directory.path().join("log"), found: 9, known: 4 });
 }
 
 #[test]

@@ -231,11 +231,11 @@ impl Thread {
                     }
                 }
             }
-            Job::Purge { upto, done, .. } => {
+            Job::Purge { done, .. } => {
                 self.shared.disk.keep_spare_files(self.shared.space.room() == Room::Enough);
                 // Readers no longer see the entries, so a failure only delays freeing their space.
                 if result.is_ok()
-                    && let Err(error) = self.shared.disk.drop_files_before(upto.index + 1)
+                    && let Err(error) = self.shared.disk.drop_purged_files()
                 {
                     tracing::warn!(%error, "the files of purged log entries could not be removed");
                 }

@@ -29,17 +29,17 @@ const MAX_INDEX_POINTS: u64 = 32;
 
 /// Everything about the log except its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::log_store) struct State {
-    pub(in crate::log_store) vote: Option<Vote>,
-    pub(in crate::log_store) committed: Option<LogId>,
-    pub(in crate::log_store) purged: Option<LogId>,
+pub(crate) struct State {
+    pub(crate) vote: Option<Vote>,
+    pub(crate) committed: Option<LogId>,
+    pub(crate) purged: Option<LogId>,
     /// The index after the last entry.
-    pub(in crate::log_store) end: u64,
+    pub(crate) end: u64,
 }
 
 impl State {
     /// The first index that is not purged.
-    pub(super) fn start(&self) -> u64 {
+    pub(crate) fn start(&self) -> u64 {
         self.purged.map_or(0, |purged| purged.index + 1)
     }
 }

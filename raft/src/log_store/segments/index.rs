@@ -16,6 +16,7 @@ use crate::codec::decode_entry;
 use crate::log_store::append_file::with_open;
 use crate::log_store::blocks::{BLOCK, Blocks};
 use crate::log_store::device::{DiskError, DiskResult};
+use crate::log_store::reader::budget;
 use crate::types::Entry;
 
 /// A segment that the log needs.
@@ -38,18 +39,10 @@ pub(super) struct Content {
 
 /// Where the entries are. Shared by the writer and the readers.
 #[derive(Debug, Default)]
-pub(in crate::log_store) struct Index(Mutex<Content>);
-
-/// Where the entries of a range are at one moment.
-pub(in crate::log_store) struct Plan {
-    /// The indexes that come before all segments.
-    pub(in crate::log_store) before: Range<u64>,
-    /// The rest, in order.
-    pub(in crate::log_store) spans: Vec<Span>,
-}
+pub(crate) struct Index(Mutex<Content>);
 
 /// Whole records of one segment, and the entries wanted from them.
-pub(in crate::log_store) struct Span {
+struct Span {
     path: Arc<Path>,
     salt: u64,
     bytes: Range<u64>,
@@ -62,23 +55,37 @@ impl Index {
     }
 
     /// The first index that is not purged.
-    pub(in crate::log_store) fn start(&self) -> u64 {
+    pub(crate) fn start(&self) -> u64 {
         self.lock().start
     }
 
     /// Whether the segments hold every entry that is not purged.
-    pub(in crate::log_store) fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         let content = self.lock();
         content.segments.iter().any(|segment| segment.first <= content.start)
     }
 
     /// The bytes of all records.
-    pub(in crate::log_store) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.lock().segments.iter().map(|segment| segment.layout.bytes).sum()
     }
 
+    /// Reads entries in order: the first, and more while their bytes are at most `max_bytes`.
+    ///
+    /// `direct` must be true if the files are written with direct I/O: a buffered read could otherwise cache a block that
+    /// is being overwritten.
+    pub(crate) fn read(&self, indexes: Range<u64>, max_bytes: usize, direct: bool) -> DiskResult<Vec<Entry>> {
+        let (mut entries, mut keep_on) = (Vec::new(), budget(max_bytes));
+        for span in self.locate(indexes) {
+            if !span.read(direct, &mut entries, &mut keep_on)? {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+
     /// Locates the entries of a range that are not purged.
-    pub(in crate::log_store) fn plan(&self, indexes: Range<u64>) -> Plan {
+    fn locate(&self, indexes: Range<u64>) -> Vec<Span> {
         let content = self.lock();
         let (start, mut end) = (indexes.start.max(content.start), indexes.end);
         let mut spans = Vec::new();
@@ -98,7 +105,7 @@ impl Index {
             end = end.min(*first);
         }
         spans.reverse();
-        Plan { before: start..end, spans }
+        spans
     }
 
     /// Forgets the segments that hold no live entry, and returns their files.
@@ -115,10 +122,7 @@ impl Index {
 
 impl Span {
     /// Appends the wanted entries to `entries`. Returns false if `keep_on` has refused the size of one.
-    ///
-    /// `direct` must be true if the files are written with direct I/O: a buffered read could otherwise cache
-    /// a block that is being overwritten.
-    pub(in crate::log_store) fn read(
+    fn read(
         &self,
         direct: bool,
         entries: &mut Vec<Entry>,

@@ -15,22 +15,28 @@ use crate::log_store::blocks::BLOCK;
 use crate::log_store::error::OpenError;
 
 /// The segments as they were found.
-pub(in crate::log_store) struct Loaded {
-    pub(in crate::log_store) index: Arc<Index>,
-    pub(in crate::log_store) state: State,
+pub(crate) struct Loaded {
+    pub(crate) index: Arc<Index>,
+    pub(crate) state: State,
     /// The newest segment.
     pub(super) newest: (Arc<Path>, Header),
     /// Files that the log does not need.
     pub(super) spare: Vec<PathBuf>,
 }
 
-/// Finds the segments of the log `data`. With `accepts_losses`, the newest ones may be missing, and the newest
-/// ends at its first corrupt record.
-pub(in crate::log_store) fn load(
+impl Loaded {
+    pub(crate) fn data(&self) -> DataId {
+        self.newest.1.data
+    }
+}
+
+/// Finds the segments, which must belong to the log `data` if that is known. Returns `None` for a new log. With
+/// `accepts_losses`, the newest ones may be missing, and the newest ends at its first corrupt record.
+pub(crate) fn load(
     directory: &Path,
-    data: DataId,
+    mut data: Option<DataId>,
     accepts_losses: bool,
-) -> Result<Loaded, OpenError> {
+) -> Result<Option<Loaded>, OpenError> {
     let unreadable = |error: io::Error| match adapter::error::is_bad_block(&error) {
         true => OpenError::damaged(directory, error),
         false => OpenError::from_io(directory, &error),
@@ -50,16 +56,20 @@ pub(in crate::log_store) fn load(
             continue;
         }
         let header = header.ok_or_else(|| damaged(format!("the header of {} is damaged", path.display())))?;
-        if header.data != data {
+        let expected = *data.get_or_insert(header.data);
+        if header.data != expected {
             return Err(OpenError::Foreign {
                 path: directory.to_owned(),
                 found: Some(header.data),
-                expected: data,
+                expected,
             });
         }
         if let Some((other, _)) = found.insert(header.sequence, (Arc::<Path>::from(path), header)) {
             return Err(damaged(format!("another file holds the same segment as {}", other.display())));
         }
+    }
+    if data.is_none() {
+        return Ok(None);
     }
     let (_, newest) = found.pop_last().ok_or_else(|| damaged("its segments are missing".to_owned()))?;
     let (mut path, mut header) = newest.clone();
@@ -88,7 +98,7 @@ pub(in crate::log_store) fn load(
         }
     }
     spare.extend(found.into_values().map(|(path, _)| path.to_path_buf()));
-    Ok(Loaded { index, state, newest, spare })
+    Ok(Some(Loaded { index, state, newest, spare }))
 }
 
 /// Reads the newest segment up to its first invalid record. That is a torn write unless a later record says that it was

@@ -31,11 +31,11 @@ use std::sync::Arc;
 use adapter::{durable_file, failpoint};
 use bytes::BytesMut;
 
-pub(super) use self::format::State;
+pub(crate) use self::format::State;
 use self::format::{HEAD_BYTES, Header, Layout, Record};
-pub(super) use self::index::Index;
+pub(crate) use self::index::Index;
 use self::index::Segment;
-pub(super) use self::load::{Loaded, load};
+pub(crate) use self::load::{Loaded, load};
 use super::append_file::AppendFile;
 use super::blocks::BLOCK;
 use super::device::Change;
@@ -45,12 +45,12 @@ use crate::data_dir::data_id::DataId;
 use crate::disk_space;
 use conf::Durability;
 
-const PREFIX: &str = "segment-";
+pub(crate) const PREFIX: &str = "segment-";
 /// A larger buffer for frames is not kept between writes.
 pub(super) const KEEP_BYTES: usize = 4 * 1024 * 1024;
 
 /// The segment files in a directory.
-fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -127,7 +127,7 @@ impl Files {
 }
 
 /// The writing side of the segments. After an error it must not be used again.
-pub(super) struct Segments {
+pub(crate) struct Segments {
     files: Files,
     index: Arc<Index>,
     active: Active,
@@ -138,16 +138,17 @@ pub(super) struct Segments {
 }
 
 impl Segments {
-    /// Durably creates the first segment of a log that is in this state. Entries before `state.end` stay where they are.
-    pub(super) fn create(
+    /// Durably creates the first segment of a log that is in this state, and adds it to the empty `index`.
+    pub(crate) fn create(
         directory: &Path,
+        index: Arc<Index>,
         data: DataId,
         state: State,
         options: &Options,
     ) -> io::Result<Self> {
         // An earlier attempt may have left one.
         list(directory)?.iter().try_for_each(fs::remove_file)?;
-        let (mut files, index) = (Files::new(directory, Vec::new(), options), Arc::<Index>::default());
+        let mut files = Files::new(directory, Vec::new(), options);
         let active = files.start(&index, data, 1, state)?;
         Ok(Self { files, index, active, state, frames: BytesMut::new() })
     }
@@ -162,13 +163,8 @@ impl Segments {
         Ok(Self { files, index, active, state, frames: BytesMut::new() })
     }
 
-    /// Where the entries are.
-    pub(super) fn index(&self) -> &Arc<Index> {
-        &self.index
-    }
-
     /// Writes changes. A crash keeps a prefix of them. With `sync`, all are durable when this returns.
-    pub(super) fn write(&mut self, changes: &[Change<'_>], sync: bool) -> io::Result<()> {
+    pub(crate) fn write(&mut self, changes: &[Change<'_>], sync: bool) -> io::Result<()> {
         let mut next = self.state;
         for change in changes {
             match change {
@@ -199,7 +195,7 @@ impl Segments {
     }
 
     /// Makes everything written durable.
-    pub(super) fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         let Active { file, synced, .. } = &mut self.active;
         if *synced < file.end() {
             file.sync()?;

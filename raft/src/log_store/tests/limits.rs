@@ -5,7 +5,6 @@ use crate::log_store::blocks::BLOCK;
 use crate::log_store::reader::{ENTRIES_AT_ONCE, VERIFIED_ENTRIES};
 use crate::log_store::segments::KEEP_BYTES;
 use crate::log_store::writer::MAX_BATCH_BYTES;
-use crate::version::{FIRST, WITH_SEGMENTS};
 
 fn blank(index: u64) -> Entry {
     Entry { log_id: id(1, index), payload: EntryPayload::Blank }
@@ -22,19 +21,17 @@ fn sized(index: u64, bytes: usize) -> Entry {
     entry
 }
 
-fn open_at(directory: &Path, version: u16, options: Options) -> LogStore {
-    let log = LogStore::open(directory, Options { durability: Durability::OsCache, ..options }).unwrap();
-    log.reader().reached_version(version);
-    log
+fn open_unsynced(directory: &Path, options: Options) -> LogStore {
+    LogStore::open(directory, Options { durability: Durability::OsCache, ..options }).unwrap()
 }
 
 #[tokio::test]
 async fn a_read_and_the_cache_hold_entries_up_to_their_limits() {
     let limit = options().max_append_bytes;
-    for (version, cache_bytes) in [(FIRST, 0), (WITH_SEGMENTS, 0), (FIRST, limit), (FIRST, 2 * limit)] {
+    for cache_bytes in [0, limit, 2 * limit] {
         for total in limit - 1..=limit + 1 {
             let directory = tempfile::tempdir().unwrap();
-            let mut log = open_at(directory.path(), version, Options { cache_bytes, ..options() });
+            let mut log = open_unsynced(directory.path(), Options { cache_bytes, ..options() });
             let entries = [sized(1, 400), sized(2, total - 400)];
             log.blocking_append(entries.clone()).await.unwrap();
             assert_eq!(log.cached().0 == 2, total <= cache_bytes);
@@ -60,14 +57,19 @@ async fn a_membership_is_found_around_the_limit_of_one_read() {
 #[tokio::test]
 async fn a_corrupt_entry_is_found_around_the_limit_of_one_read() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = open(directory.path());
-    // Verification starts at index 0 even though the log starts later.
-    log.blocking_append((VERIFIED_ENTRIES - 3..VERIFIED_ENTRIES + 3).map(blank)).await.unwrap();
+    let mut log = open_unsynced(directory.path(), options());
+    // Verification starts at index 0 even though the log starts later, and so in its second segment.
+    let path = directory.path().join("log/segment-00000002");
+    let mut last_bytes = Vec::new();
+    for index in VERIFIED_ENTRIES - 3..VERIFIED_ENTRIES + 3 {
+        log.blocking_append([blank(index)]).await.unwrap();
+        last_bytes.push((index, std::fs::read(&path).unwrap().iter().rposition(|byte| *byte != 0).unwrap()));
+    }
     assert!(log.reader().first_corrupt(|_| {}).is_none());
-    for index in (VERIFIED_ENTRIES - 1..=VERIFIED_ENTRIES + 1).rev() {
-        let mut batch = WriteBatch::default();
-        database(&log).put_entry(&mut batch, index, b"corrupt").unwrap();
-        database(&log).write(batch, false).unwrap();
+    for (index, offset) in last_bytes.drain(2..5).rev() {
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[offset] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
         assert_eq!(log.reader().first_corrupt(|_| {}).unwrap().0, index);
     }
 }
@@ -76,7 +78,7 @@ async fn a_corrupt_entry_is_found_around_the_limit_of_one_read() {
 async fn entries_around_the_batch_and_buffer_limits_survive_a_restart() {
     for size in [KEEP_BYTES, MAX_BATCH_BYTES].into_iter().flat_map(|limit| limit - 1..=limit + 1) {
         let directory = tempfile::tempdir().unwrap();
-        let mut log = open_at(directory.path(), WITH_SEGMENTS, options());
+        let mut log = open_unsynced(directory.path(), options());
         let (mut other, entries) = (log.clone(), [sized(1, size), blank(2)]);
         let [large, small] = entries.clone();
         tokio::try_join!(log.blocking_append([large]), other.blocking_append([small])).unwrap();
@@ -87,10 +89,9 @@ async fn entries_around_the_batch_and_buffer_limits_survive_a_restart() {
 
 #[tokio::test]
 async fn records_that_end_around_the_file_size_limit_survive_a_restart() {
-    for version in [FIRST, WITH_SEGMENTS] {
         let directory = tempfile::tempdir().unwrap();
         let mut log =
-            open_at(directory.path(), version, Options { write_buffer_bytes: 2 * BLOCK, ..options() });
+            open_unsynced(directory.path(), Options { write_buffer_bytes: 2 * BLOCK, ..options() });
         // A file has one block for records. The sweep covers any overhead up to 128 bytes per pair.
         let sizes = (BLOCK / 2 - 128..=BLOCK / 2)
             .step_by(append_file::ALIGNMENT)
@@ -102,4 +103,3 @@ async fn records_that_end_around_the_file_size_limit_survive_a_restart() {
         drop(log);
         assert!(open(directory.path()).try_get_log_entries(..).await.unwrap() == entries);
     }
-}

@@ -15,7 +15,7 @@ fn open_named(directory: &Path, data: DataId) -> Result<LogStore, OpenError> {
 }
 
 #[tokio::test]
-async fn a_truncated_journal_is_not_mistaken_for_a_torn_write() {
+async fn a_truncated_segment_is_not_mistaken_for_a_torn_write() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for index in 1..=30 {
@@ -24,8 +24,8 @@ async fn a_truncated_journal_is_not_mistaken_for_a_torn_write() {
     let crashed = crash_with_extent(directory.path());
     assert_eq!(indexes(&mut open_named(crashed.path(), log.data()).unwrap()).await.len(), 30);
     let crashed = crash_with_extent(directory.path());
-    let (path, bytes, end) = journal(crashed.path());
-    std::fs::write(path, &bytes[..end * 2 / 3]).unwrap();
+    let (path, bytes, end) = first_segment(crashed.path());
+    std::fs::write(path, &bytes[..(4096 + end) / 2]).unwrap();
     let before = std::fs::read(extent::path(crashed.path())).unwrap();
     for _ in 0..2 {
         let error = open_named(crashed.path(), log.data()).err().unwrap();
@@ -106,26 +106,4 @@ async fn the_extent_records_only_synced_entries() {
     assert_eq!(log.shared.extent().reach().end, 0);
     log.save_vote(&Vote::new(3, 2)).await.unwrap();
     assert_eq!(log.shared.extent().reach().end, 6);
-}
-
-#[tokio::test]
-async fn a_format_1_log_gets_an_id_and_keeps_its_content() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut log = open(directory.path());
-    log.save_vote(&Vote::new(3, 2)).await.unwrap();
-    append(&mut log, 1, 1..=5).await;
-    // Rewrite the log as format 1, which has no data ID.
-    let mut batch = WriteBatch::default();
-    database(&log).put_meta(&mut batch, key::FORMAT, &1u32).unwrap();
-    database(&log).remove_meta(&mut batch, key::DATA).unwrap();
-    database(&log).write(batch, true).unwrap();
-    drop(log);
-    std::fs::remove_file(extent::path(directory.path())).unwrap();
-    let log = open(directory.path());
-    assert!(!log.is_new());
-    let data = log.data();
-    drop(log);
-    let mut log = open_named(directory.path(), data).unwrap();
-    assert_eq!(database(&log).meta::<u32>(key::FORMAT).unwrap(), Some(3));
-    assert_eq!((log.current_vote(), indexes(&mut log).await.len()), (Some(Vote::new(3, 2)), 5));
 }

@@ -1,4 +1,4 @@
-//! The log in segment files, and the switch to them.
+//! The log in segment files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,6 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::version::WITH_SEGMENTS;
 
 const SEGMENT: usize = 64 * 1024;
 
@@ -21,22 +20,16 @@ fn reopen(directory: &Path) -> Result<LogStore, OpenError> {
     LogStore::open(directory, small(Durability::Fsync))
 }
 
-fn finalized(directory: &Path, durability: Durability) -> LogStore {
-    let log = LogStore::open(directory, small(durability)).unwrap();
-    log.reader().reached_version(WITH_SEGMENTS);
-    log
+fn create(directory: &Path, durability: Durability) -> LogStore {
+    LogStore::open(directory, small(durability)).unwrap()
 }
 
-fn named(directory: &Path, prefix: &str) -> Vec<PathBuf> {
+fn segments(directory: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(directory.join("log")).unwrap().map(|file| file.unwrap());
-    let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
+    let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("segment-"));
     let mut paths: Vec<_> = files.map(|file| file.path()).collect();
     paths.sort();
     paths
-}
-
-fn format_of(log: &LogStore) -> u32 {
-    database(log).meta(key::FORMAT).unwrap().unwrap()
 }
 
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
@@ -123,7 +116,7 @@ impl Model {
 }
 
 #[tokio::test]
-async fn random_changes_survive_the_switch_and_restarts() {
+async fn random_changes_survive_restarts() {
     for seed in 0..12 {
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);
@@ -131,10 +124,7 @@ async fn random_changes_survive_the_switch_and_restarts() {
         let (directory, mut model) = (tempfile::tempdir().unwrap(), Model::default());
         let mut log = LogStore::open(directory.path(), options.clone()).unwrap();
         let options = Options { data: Some(log.data()), ..options };
-        for step in 0..200 {
-            if step >= seed * 4 {
-                log.reader().reached_version(WITH_SEGMENTS);
-            }
+        for _ in 0..200 {
             model.step(&mut log, &mut random).await;
             // Closing writes nothing to segments, so it leaves what a killed process would.
             if random.random_range(0..25) == 0 {
@@ -143,69 +133,15 @@ async fn random_changes_survive_the_switch_and_restarts() {
             }
             model.check(&mut log, &mut random).await;
         }
-        assert_eq!(format_of(&log), 4);
     }
-}
-
-#[tokio::test]
-async fn the_format_stays_that_of_the_previous_release_until_finalization() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut log = reopen(directory.path()).unwrap();
-    log.reader().reached_version(WITH_SEGMENTS - 1);
-    append_each(&mut log, 1..=40, 5000).await;
-    log.purge(id(1, 5)).await.unwrap();
-    assert_eq!((format_of(&log), named(directory.path(), "segment-").len()), (3, 0));
-    log.reader().reached_version(WITH_SEGMENTS);
-    append_each(&mut log, 41..=42, 5000).await;
-    assert_eq!((format_of(&log), named(directory.path(), "journal-").len()), (4, 0));
-    assert_eq!(indexes(&mut log).await, (6..=42).collect::<Vec<_>>());
-    // Truncate into the entries that the database holds.
-    log.truncate(id(1, 30)).await.unwrap();
-    append(&mut log, 2, 30..=31).await;
-    drop(log);
-    let mut log = reopen(directory.path()).unwrap();
-    let entries = log.try_get_log_entries(29..).await.unwrap();
-    assert!(entries == [entry(1, 29, 5000), entry(2, 30, 100), entry(2, 31, 100)]);
-    log.purge(id(1, 29)).await.unwrap();
-    drop(log);
-    let mut log = reopen(directory.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, [30, 31]);
-    assert_eq!(database(&log).recover().unwrap().last, Some(id(1, 5)), "it holds no entry");
-}
-
-#[tokio::test]
-async fn leftovers_of_an_interrupted_switch_are_ignored() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut log = reopen(directory.path()).unwrap();
-    append(&mut log, 1, 1..=5).await;
-    drop(log);
-    let before = crash(directory.path());
-    append(&mut finalized(directory.path(), Durability::Fsync), 1, 6..=6).await;
-    let copy = |from: &Path, prefix, to: &Path| {
-        for file in named(from, prefix) {
-            fs::copy(&file, to.join("log").join(file.file_name().unwrap())).unwrap();
-        }
-    };
-    copy(directory.path(), "segment-", before.path());
-    copy(before.path(), "journal-", directory.path());
-
-    assert_eq!(indexes(&mut reopen(directory.path()).unwrap()).await, [1, 2, 3, 4, 5, 6]);
-    assert!(named(directory.path(), "journal-").is_empty());
-    let mut log = reopen(before.path()).unwrap();
-    append(&mut log, 2, 6..=7).await;
-    log.reader().reached_version(WITH_SEGMENTS);
-    append(&mut log, 2, 8..=8).await;
-    drop(log);
-    let entries = reopen(before.path()).unwrap().try_get_log_entries(6..).await.unwrap();
-    assert_eq!(entries, [6, 7, 8].map(|index| entry(2, index, 100)));
 }
 
 #[tokio::test]
 async fn a_torn_last_record_is_dropped_and_a_corrupt_earlier_one_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    append_each(&mut finalized(directory.path(), Durability::Fsync), 1..=10, 100).await;
+    append_each(&mut create(directory.path(), Durability::Fsync), 1..=10, 100).await;
     let torn = crash(directory.path());
-    edit(&named(torn.path(), "segment-").pop().unwrap(), |bytes| {
+    edit(&segments(torn.path()).pop().unwrap(), |bytes| {
         let end = written(bytes);
         bytes[end - 30..].fill(0);
     });
@@ -218,12 +154,12 @@ async fn a_torn_last_record_is_dropped_and_a_corrupt_earlier_one_is_refused() {
 
     for at in [4096, 4096 + 9, 4096 + 700, 20] {
         let damaged = crash(directory.path());
-        edit(&named(damaged.path(), "segment-").pop().unwrap(), |bytes| bytes[at] ^= 1);
+        edit(&segments(damaged.path()).pop().unwrap(), |bytes| bytes[at] ^= 1);
         let error = reopen(damaged.path()).err().unwrap();
         assert!(matches!(error, OpenError::Damaged { .. }), "byte {at}: {error}");
     }
     // The last record too, if the extent knows that it was durable.
-    edit(&named(directory.path(), "segment-").pop().unwrap(), |bytes| {
+    edit(&segments(directory.path()).pop().unwrap(), |bytes| {
         let end = written(bytes);
         bytes[end - 30] ^= 1;
     });
@@ -233,11 +169,11 @@ async fn a_torn_last_record_is_dropped_and_a_corrupt_earlier_one_is_refused() {
 #[tokio::test]
 async fn a_new_segment_with_a_part_of_its_header_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    append_each(&mut finalized(directory.path(), Durability::Fsync), 1..=3, 100).await;
+    append_each(&mut create(directory.path(), Durability::Fsync), 1..=3, 100).await;
     // The next start creates a file.
     let next = crash(directory.path());
     drop(reopen(next.path()).unwrap());
-    let new = named(next.path(), "segment-").pop().unwrap();
+    let new = segments(next.path()).pop().unwrap();
     let bytes = fs::read(&new).unwrap();
     let end = written(&bytes[..512]) + 1;
     for length in [0, 1, 5, end / 2, end - 4, end - 1, end, 511, 512, 4095] {
@@ -255,11 +191,11 @@ async fn a_new_segment_with_a_part_of_its_header_loses_nothing() {
 #[tokio::test]
 async fn unsynced_records_after_a_lost_one_never_come_back() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = finalized(directory.path(), Durability::OsCache);
+    let mut log = create(directory.path(), Durability::OsCache);
     append_each(&mut log, 1..=10, 100).await;
     assert_eq!(log.writes_and_syncs().1, 0);
     drop(log);
-    edit(&named(directory.path(), "segment-").pop().unwrap(), |bytes| {
+    edit(&segments(directory.path()).pop().unwrap(), |bytes| {
         let middle = (4096 + written(bytes)) / 2;
         bytes[middle - 60] ^= 1;
     });
@@ -273,11 +209,11 @@ async fn unsynced_records_after_a_lost_one_never_come_back() {
 #[tokio::test]
 async fn a_missing_truncated_or_foreign_segment_is_refused_and_a_corrupt_one_fails_reads() {
     let (directory, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    append_each(&mut finalized(directory.path(), Durability::Fsync), 0..=40, 5000).await;
-    append_each(&mut finalized(other.path(), Durability::Fsync), 0..=0, 5000).await;
+    append_each(&mut create(directory.path(), Durability::Fsync), 0..=40, 5000).await;
+    append_each(&mut create(other.path(), Durability::Fsync), 0..=0, 5000).await;
     let refusal = |damage: &dyn Fn(Vec<PathBuf>)| {
         let copy = crash(directory.path());
-        damage(named(copy.path(), "segment-"));
+        damage(segments(copy.path()));
         reopen(copy.path()).err().unwrap().to_string()
     };
     for at in 0..4 {
@@ -288,10 +224,10 @@ async fn a_missing_truncated_or_foreign_segment_is_refused_and_a_corrupt_one_fai
     }
     let error = refusal(&|files| edit(&files[1], |bytes| bytes.truncate(SEGMENT / 2)));
     assert!(error.contains("is truncated"), "{error}");
-    let error = refusal(&|files| drop(fs::copy(&named(other.path(), "segment-")[0], &files[0])));
+    let error = refusal(&|files| drop(fs::copy(&segments(other.path())[0], &files[0])));
     assert!(error.contains("come from different copies"), "{error}");
 
-    edit(&named(directory.path(), "segment-")[1], |bytes| bytes[SEGMENT / 2] ^= 1);
+    edit(&segments(directory.path())[1], |bytes| bytes[SEGMENT / 2] ^= 1);
     let mut log = reopen(directory.path()).unwrap();
     assert_eq!(log.try_get_log_entries(..10).await.unwrap().len(), 10);
     let error = log.try_get_log_entries(..).await.unwrap_err().to_string();
@@ -299,23 +235,14 @@ async fn a_missing_truncated_or_foreign_segment_is_refused_and_a_corrupt_one_fai
 }
 
 #[tokio::test]
-async fn a_journal_that_is_gone_is_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    append(&mut reopen(directory.path()).unwrap(), 1, 1..=3).await;
-    named(directory.path(), "journal-").iter().for_each(|file| fs::remove_file(file).unwrap());
-    let error = reopen(directory.path()).err().unwrap().to_string();
-    assert!(error.contains("its journal is missing"), "{error}");
-}
-
-#[tokio::test]
 async fn purged_files_are_reused_up_to_a_bound_and_the_rest_is_removed() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = finalized(directory.path(), Durability::Fsync);
+    let mut log = create(directory.path(), Durability::Fsync);
     append_each(&mut log, 1..=200, 5000).await;
-    assert!(named(directory.path(), "segment-").len() > 15);
+    assert!(segments(directory.path()).len() > 15);
     log.purge(id(1, 199)).await.unwrap();
     drop(log);
-    let files = named(directory.path(), "segment-");
+    let files = segments(directory.path());
     assert_eq!(files.len(), 1 + 4);
     let mut log = reopen(directory.path()).unwrap();
     for round in 0..10 {
@@ -324,14 +251,14 @@ async fn purged_files_are_reused_up_to_a_bound_and_the_rest_is_removed() {
         log.purge(id(1, first + 18)).await.unwrap();
     }
     drop(log);
-    assert_eq!(named(directory.path(), "segment-"), files);
+    assert_eq!(segments(directory.path()), files);
     assert_eq!(indexes(&mut reopen(directory.path()).unwrap()).await, [400]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_that_a_purge_overtakes_has_no_hole_and_no_error() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = finalized(directory.path(), Durability::Fsync);
+    let mut log = create(directory.path(), Durability::Fsync);
     let mut reader = log.reader();
     let writing = tokio::spawn(async move {
         for first in (1..1000).step_by(20) {
@@ -350,7 +277,7 @@ async fn a_read_that_a_purge_overtakes_has_no_hole_and_no_error() {
 async fn a_recovery_replaces_and_extends_segments_offline() {
     for snapshot in [5, 50] {
         let directory = tempfile::tempdir().unwrap();
-        append(&mut finalized(directory.path(), Durability::Fsync), 1, 1..=20).await;
+        append(&mut create(directory.path(), Durability::Fsync), 1, 1..=20).await;
         let log = reopen(directory.path()).unwrap();
         log.replace_offline(id(2, snapshot)).unwrap();
         log.append_offline(&entry(3, snapshot + 1, 10), &Vote::new(3, 2)).unwrap();
