@@ -1,13 +1,5 @@
 //! How a node entered its cluster, and the file in the data directory that records it.
 //!
-//! | `cluster.members` | data directory | the node |
-//! |---|---|---|
-//! | not empty | any | is or was a founder |
-//! | empty | has an identity | is a member of that cluster |
-//! | empty | has none | is unclustered: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or uses `cluster.join` |
-//!
-//! A [replacement] uses its stored identity, regardless of the configured id and members.
-//!
 //! The file `entry` is written before the identity. It tells a node that restarts with an empty log how to continue: a
 //! founder forms its cluster, and a joined node asks the recorded members for admission.
 
@@ -17,12 +9,11 @@ use std::path::Path;
 
 use conf::ClusterConfig;
 
-use super::bootstrap;
-use super::error::StartError;
-use crate::data_dir::identity::{self, Identity, IdentityError, STANDALONE};
+use crate::identity::{self, Identity};
+use crate::log_store::LogStore;
 use crate::membership::change::Joined;
-use crate::repair::{corruption, refusal, replacement};
-use crate::types::{Members, NodeId, Peer};
+use crate::start_error::{StartError, failed};
+use crate::types::{LogId, Members, NodeId, Peer, StoredMembership, index_after};
 use adapter::durable_file;
 
 const FILE: &str = "entry";
@@ -43,7 +34,7 @@ pub(crate) struct Enrollment {
 pub(crate) enum EnrollmentKind {
     /// As a founder listed in `cluster.members`.
     Configured(Members),
-    /// As a founder discovered through `cluster.join` by [`super::assembly`].
+    /// As a founder discovered through `cluster.join` by [`crate::node::assembly`].
     Discovered(Members),
     /// By `RAFT.CLUSTER INIT`.
     Founder(Members),
@@ -57,7 +48,7 @@ pub(crate) enum EnrollmentKind {
 
 impl EnrollmentKind {
     /// The founding members, if this node is one of them.
-    pub(super) fn members(&self) -> Option<&Members> {
+    pub(crate) fn members(&self) -> Option<&Members> {
         match self {
             Self::Configured(members) | Self::Discovered(members) | Self::Founder(members) => Some(members),
             Self::Joined(_) | Self::Joining | Self::Known => None,
@@ -74,31 +65,6 @@ impl EnrollmentKind {
             Self::Joining | Self::Known => HashMap::new(),
         }
     }
-}
-
-/// Reads the node's enrollment from its configuration and data directory; `None` for an unclustered node.
-pub(crate) fn find(config: &ClusterConfig) -> Result<Option<Enrollment>, StartError> {
-    let is_replacement = replacement::is_in(config)?;
-    if !config.cluster.members.is_empty() && !is_replacement {
-        let members = members(config)?;
-        let identity = identity(config, &members)?;
-        let (id, cluster_id) = (identity.node_id, identity.cluster_id);
-        return Ok(Some(Enrollment { id, cluster_id, how: EnrollmentKind::Configured(members) }));
-    }
-    let Some(found) = Identity::load(&config.node.data_dir)? else { return Ok(None) };
-    let id = if config.node.id == 0 || is_replacement { found.node_id } else { config.node.id };
-    let wanted = if config.cluster.id.is_empty() { &found.cluster_id } else { &config.cluster.id };
-    if id != found.node_id || *wanted != found.cluster_id || found.cluster_id == STANDALONE {
-        return Err(IdentityError::Other {
-            directory: config.node.data_dir.clone(),
-            node_id: id,
-            cluster_id: if found.cluster_id == STANDALONE { "(any)".to_owned() } else { wanted.clone() },
-            found: Box::new(found),
-        }
-        .into());
-    }
-    let how = read(&config.node.data_dir, found.node_id, &config.advertised_raft())?;
-    Ok(Some(Enrollment { id, cluster_id: found.cluster_id, how }))
 }
 
 /// The members, with this node among them; without any in the configuration, this node alone.
@@ -127,40 +93,12 @@ pub(crate) fn members(config: &ClusterConfig) -> Result<Members, StartError> {
     Ok(members)
 }
 
-/// Checks that the data directory belongs to the configured node, before anything in it is opened. An empty directory
-/// is claimed, unless the node must first be admitted to a cluster. Standalone data and cluster data are never
-/// interchangeable.
-pub fn claim_data_dir(config: &ClusterConfig) -> Result<(), StartError> {
-    if config.cluster.enabled {
-        find(config).inspect_err(|error| corruption::note_failed_start(config, error))?;
-        refusal::check(&config.node.data_dir)?;
-    } else {
-        Identity::load_or_create(&config.node.data_dir, standalone_id(config), STANDALONE)?;
-    }
-    Ok(())
-}
-
 /// A standalone node's id, from the configuration or else from the data directory.
 pub(crate) fn standalone_id(config: &ClusterConfig) -> NodeId {
     let found = || Identity::load(&config.node.data_dir).ok().flatten();
     match config.own_id() {
         0 => found().map_or(1, |found| found.node_id),
         id => id,
-    }
-}
-
-/// The identity of the data directory. A cluster without a configured id keeps the one that it was given at its
-/// first start, even if its members change.
-fn identity(config: &ClusterConfig, members: &Members) -> Result<Identity, StartError> {
-    let (data_dir, id) = (&config.node.data_dir, config.own_id());
-    if !config.cluster.id.is_empty() {
-        return Ok(Identity::load_or_create(data_dir, id, &config.cluster.id)?);
-    }
-    match Identity::load_or_create(data_dir, id, &bootstrap::cluster_id(members)) {
-        Err(IdentityError::Other { found, .. }) if found.node_id == id && found.cluster_id != STANDALONE => {
-            Ok(*found)
-        }
-        other => Ok(other?),
     }
 }
 
@@ -175,9 +113,9 @@ pub(crate) fn write(directory: &Path, how: &EnrollmentKind) -> Result<(), StartE
         EnrollmentKind::Discovered(members) => format!("{DISCOVERED}\n{}", lines(members)),
         EnrollmentKind::Configured(_) | EnrollmentKind::Joining | EnrollmentKind::Known => return Ok(()),
     };
-    durable_file::create_directory(directory).map_err(|error| failed(directory, &error))?;
+    durable_file::create_directory(directory).map_err(failed(directory))?;
     let path = directory.join(FILE);
-    durable_file::write(&path, text.as_bytes()).map_err(|error| failed(&path, &error))
+    durable_file::write(&path, text.as_bytes()).map_err(failed(&path))
 }
 
 /// Writes the enrollment and identity of a newly admitted node to its vacant data directory.
@@ -198,8 +136,8 @@ pub fn has_founded(directory: &Path) -> Result<bool, StartError> {
 pub(crate) fn forget(directory: &Path) -> Result<(), StartError> {
     let path = directory.join(FILE);
     match std::fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path, &error)),
-        _ => durable_file::sync_directory(directory).map_err(|error| failed(directory, &error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path)(error)),
+        _ => durable_file::sync_directory(directory).map_err(failed(directory)),
     }
 }
 
@@ -208,7 +146,7 @@ pub(crate) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<Enrollmen
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(EnrollmentKind::Known),
-        Err(error) => return Err(failed(&path, &error)),
+        Err(error) => return Err(failed(&path)(error)),
     };
     let at = |raft: &str| Peer { raft: raft.to_owned(), ..Peer::default() };
     let mut lines = text.lines();
@@ -228,8 +166,19 @@ pub(crate) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<Enrollmen
     }
 }
 
-fn failed(path: &Path, error: &io::Error) -> StartError {
-    StartError::Config(format!("{}: {error}", path.display()))
+/// The members at `applied` and those that the log names after it, or else the configured ones.
+pub(crate) async fn known_members(
+    log: &LogStore,
+    applied: Option<LogId>,
+    membership: &StoredMembership,
+    how: &EnrollmentKind,
+) -> Result<Members, StartError> {
+    let newest = log.reader().last_membership(index_after(applied)..index_after(log.last_log_id())).await;
+    let newest = newest.map_err(StartError::raft)?;
+    let memberships = [Some(membership.membership()), newest.as_ref()];
+    let nodes = memberships.into_iter().flatten().flat_map(|membership| membership.nodes());
+    let members: Members = nodes.map(|(id, peer)| (*id, peer.clone())).collect();
+    Ok(if members.is_empty() { how.members().cloned().unwrap_or_default() } else { members })
 }
 
 #[cfg(test)]

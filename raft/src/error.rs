@@ -1,4 +1,4 @@
-//! Errors of writes and of read barriers.
+//! Errors of writes, of read barriers and of a leader's requests.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,3 +50,13 @@ pub enum ReadError {
     #[error("this node is busy applying a long command")]
     Busy,
 }
+
+/// This node has lost acknowledged log entries, and has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node lacks log entries that it has acknowledged: it has stopped")]
+pub(crate) struct ShorterLog;
+
+/// This node has committed different entries than the leader, and has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node has committed different entries than the leader: it has stopped")]
+pub(crate) struct OtherHistory;

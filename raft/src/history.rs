@@ -45,7 +45,7 @@ struct Recent {
 
 impl History {
     /// Notes the hashes of consecutive entries, the last of which has this index.
-    pub(super) fn note(&self, last: u64, hashes: &[u64]) {
+    pub(crate) fn note(&self, last: u64, hashes: &[u64]) {
         let mut recent = self.lock();
         if recent.end + hashes.len() as u64 != last + 1 {
             recent.hashes.clear();

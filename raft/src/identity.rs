@@ -17,7 +17,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::data_dir::data_id::{DataId, NoDataId};
+use crate::data_id::{DataId, NoDataId};
 use crate::types::NodeId;
 use adapter::durable_file;
 

@@ -7,10 +7,11 @@ use adapter::Adapter;
 use conf::Live;
 use tokio::sync::watch;
 
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::Progress;
+use crate::apply::quarantine::Quarantine;
 use crate::election::leadership::Leadership;
-use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
-use crate::state_machine::{AppliedMetadata, Progress};
 use crate::types::{LogId, NodeId, Raft, Vote};
 
 /// This node's replica: its identity, configuration, Raft instance, log and storage.
@@ -20,9 +21,9 @@ pub(crate) struct Replica {
     pub(crate) config: Live,
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
-    pub(super) adapter: Arc<dyn Adapter>,
+    pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) quarantine: Arc<Quarantine>,
-    pub(super) progress: watch::Receiver<Progress>,
+    pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) leadership: Leadership,
 }
 
@@ -42,11 +43,11 @@ impl Replica {
     }
 
     /// Whether an applied entry has removed `node` from the cluster.
-    pub(super) fn has_removed(&self, node: NodeId) -> bool {
+    pub(crate) fn has_removed(&self, node: NodeId) -> bool {
         AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(node))
     }
 
-    pub(super) fn request_timeout(&self) -> Duration {
+    pub(crate) fn request_timeout(&self) -> Duration {
         self.config.load().raft.request_timeout
     }
 }

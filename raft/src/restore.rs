@@ -17,11 +17,11 @@ use adapter::{StorageError, durable_file};
 use conf::ClusterConfig;
 use openraft::{CommittedLeaderId, Membership};
 
-use crate::data_dir::identity::{self, IdentityError, RESTORING, STANDALONE};
-use crate::node::enrollment::members;
-use crate::node::error::StartError;
-use crate::state_machine::AppliedMetadata;
-use crate::state_machine::files::{self, Files};
+use crate::applied_metadata::AppliedMetadata;
+use crate::enrollment::members;
+use crate::identity::{self, IdentityError, RESTORING, STANDALONE};
+use crate::snapshot::files::{self, Files};
+use crate::start_error::StartError;
 use crate::types::{LogId, Members, StoredMembership};
 use crate::version;
 

@@ -15,27 +15,28 @@ use tokio::sync::OwnedRwLockWriteGuard;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::apply::applying::Applying;
-use crate::apply::checkpoint::{Checkpointer, DigestError};
-use crate::apply::committed::Committed;
+use crate::apply::monitor::Monitor;
+use crate::apply::read_view::{DigestError, ReadViews};
 use crate::backup::{Backups, StartedBackup, TakeError};
+use crate::committed::Committed;
 use crate::dedup::Ticket;
 use crate::disk_space::{DiskSpace, Room};
+use crate::election::leadership::Route;
+use crate::enrollment::standalone_id;
 use crate::handle::{
     AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead, ProposeError, ReadError,
 };
-use crate::health::alarms::{Alarms, Kind};
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::network::proxies::{Proxies, Unanswered};
-use crate::node::enrollment::standalone_id;
 use crate::node::upkeep;
 use crate::proposer::limits::limits;
-use crate::proposer::{Consensus, Outcome, Proposer, Route};
+use crate::proposer::{Consensus, Outcome, Proposer};
+use crate::report::alarms::{Alarms, Kind};
 use crate::report::status::{MemberStatus, NodeStatus};
-use crate::state_machine::note_saved;
+use crate::snapshot::builder::note_saved;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 use crate::types::{LogId, NodeId};
-use crate::voiding::monitor::Monitor;
 use crate::{failure, version};
 
 /// The interval for polling the applied index.
@@ -53,14 +54,14 @@ impl Standalone {
     pub fn start(config: impl Into<Live>, adapter: Arc<dyn Adapter>) -> Handle {
         let config: Live = config.into();
         let clock = LogClock::new(adapter.applied().now_ms);
-        let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::default()));
+        let read_views = Arc::new(ReadViews::new(Arc::clone(&adapter), Arc::default()));
         let busy = Arc::<Applying>::default();
         let (space, alarms) = (Arc::<DiskSpace>::default(), Arc::<Alarms>::default());
         let disk = watch_disk(config.clone(), Arc::clone(&space), Arc::clone(&alarms), Arc::clone(&adapter));
         let direct = Direct {
             space: Arc::clone(&space),
             adapter: Arc::clone(&adapter),
-            checkpointer: Arc::clone(&checkpointer),
+            read_views: Arc::clone(&read_views),
             clock: Arc::clone(&clock),
             busy: Arc::clone(&busy),
             monitor: Monitor::without_log(config.clone()),
@@ -88,7 +89,7 @@ impl Standalone {
             clock,
             proposer,
             busy,
-            checkpointer,
+            read_views,
             backups,
             proxies: Proxies::alone(),
             space,
@@ -119,7 +120,7 @@ async fn watch_disk(config: Live, space: Arc<DiskSpace>, alarms: Arc<Alarms>, ad
 struct Direct {
     space: Arc<DiskSpace>,
     adapter: Arc<dyn Adapter>,
-    checkpointer: Arc<Checkpointer>,
+    read_views: Arc<ReadViews>,
     clock: Arc<LogClock>,
     busy: Arc<Applying>,
     monitor: Arc<Monitor>,
@@ -140,7 +141,7 @@ impl Consensus for Direct {
 
     async fn submit(&self, groups: &[CommandBuffer], _: &[Option<Ticket>]) -> Outcome {
         let batch = Batch::new(self.clock.next_ms(), rand::random(), groups);
-        let _turn = self.checkpointer.turn().await;
+        let _turn = self.read_views.turn().await;
         let index = self.adapter.applied().position.index + 1;
         let batch = batch.at_revision(index).at_version(crate::version::newest());
         let position = Position { index, ..Position::default() };
@@ -152,7 +153,7 @@ impl Consensus for Direct {
             .await
         {
             Ok(mut applied) => {
-                self.checkpointer.reached(index);
+                self.read_views.reached(index);
                 let committed = |replies| Outcome::Done(Committed { index, replies });
                 applied.replies.pop().map_or(Outcome::Unknown, committed)
             }
@@ -185,7 +186,7 @@ struct StandaloneService {
     clock: Arc<LogClock>,
     proposer: Arc<Proposer<Direct>>,
     busy: Arc<Applying>,
-    checkpointer: Arc<Checkpointer>,
+    read_views: Arc<ReadViews>,
     backups: Backups,
     proxies: Proxies,
     space: Arc<DiskSpace>,
@@ -391,12 +392,12 @@ impl BackupService for StandaloneService {
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        Box::pin(self.checkpointer.digest_at(index, self.config.load().raft.request_timeout))
+        Box::pin(self.read_views.digest_at(index, self.config.load().raft.request_timeout))
     }
 
     fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
         // Writes are acknowledged after they are applied, so the snapshot includes all of them.
-        Box::pin(async { self.backups.begin(self.checkpointer.snapshot().await?, Origin::anywhere()) })
+        Box::pin(async { self.backups.begin(self.read_views.snapshot().await?, Origin::anywhere()) })
     }
 
     fn backups(&self) -> &Backups {

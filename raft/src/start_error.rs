@@ -1,6 +1,9 @@
 //! Why a node cannot start.
 
-use crate::data_dir::identity::IdentityError;
+use std::io;
+use std::path::Path;
+
+use crate::identity::IdentityError;
 use crate::network::credentials::CredentialsError;
 use crate::types::NodeId;
 
@@ -148,4 +151,9 @@ impl StartError {
     pub(crate) fn raft(error: impl std::fmt::Display) -> Self {
         Self::Raft(error.to_string())
     }
+}
+
+/// Describes an I/O error on a path in the data directory.
+pub(crate) fn failed(path: &Path) -> impl FnOnce(io::Error) -> StartError {
+    move |error| StartError::Config(format!("{}: {error}", path.display()))
 }

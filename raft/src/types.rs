@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use adapter::{Batch, Reply};
 use serde::{Deserialize, Serialize};
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 
 /// A node's id.
 pub type NodeId = u64;
@@ -28,6 +28,8 @@ pub type LogId = openraft::LogId<NodeId>;
 pub type Vote = openraft::Vote<NodeId>;
 /// A log entry.
 pub type Entry = openraft::Entry<TypeConfig>;
+/// The voters and learners.
+pub(crate) type Membership = openraft::Membership<NodeId, Peer>;
 /// A membership with the log id of its entry.
 pub type StoredMembership = openraft::StoredMembership<NodeId, Peer>;
 /// openraft's handle.
@@ -149,9 +151,10 @@ impl Drop for SnapshotFile {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{TargetRole as Wish, UnknownAttribute as UnknownWord};
+/// The index of the entry that follows `id`.
+pub(crate) fn index_after(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.index + 1)
+}
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -7,6 +7,7 @@ use checker::failure::Result;
 use conf::{ClusterConfig, Live, Member};
 use raft::boxed::Boxed;
 use raft::host::{self, Host};
+use raft::log_store::simulated;
 use raft::{Handle, Node};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -146,7 +147,8 @@ impl Process {
 
     fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
         let _span = tracing::info_span!("", machine = self.host.machine.slot + 1).entered();
-        host::enter(Arc::clone(&self.host) as Arc<dyn Host>, work)
+        let host = &self.host;
+        host::enter(Arc::clone(host) as Arc<dyn Host>, || simulated::enter(Arc::clone(host) as _, work))
     }
 }
 

@@ -11,7 +11,6 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::network::wire;
 use crate::types::LogId;
 
 const FILE: &str = "applying";
@@ -20,43 +19,43 @@ const RECORD_BYTES: usize = 124;
 
 /// The run during which a process died.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Crash {
-    pub(super) first: u64,
-    pub(super) last: LogId,
+pub(crate) struct Crash {
+    pub(crate) first: u64,
+    pub(crate) last: LogId,
     /// How many processes in a row have died while they traced the entry `last` alone.
-    pub(super) deaths: u32,
+    pub(crate) deaths: u32,
     /// The position in the batch of the command that was executing.
-    pub(super) executing: Option<u32>,
+    pub(crate) executing: Option<u32>,
     /// The position of the slowest command that had finished.
-    pub(super) slowest: u32,
+    pub(crate) slowest: u32,
     /// The process ended itself at `raft.apply_timeout`.
-    pub(super) timed_out: bool,
+    pub(crate) timed_out: bool,
     /// How many decisions the process knew.
-    pub(super) voids: usize,
+    pub(crate) voids: usize,
 }
 
-pub(super) struct CrashFile {
+pub(crate) struct CrashFile {
     file: File,
     boot: u32,
 }
 
 impl CrashFile {
-    pub(super) fn open(data_dir: &Path) -> io::Result<Self> {
+    pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(data_dir.join(FILE))?;
         let boot = crc32c::crc32c(&fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default());
         Ok(Self { file, boot })
     }
 
-    pub(super) fn read(&self) -> Option<Crash> {
+    pub(crate) fn read(&self) -> Option<Crash> {
         let mut bytes = [0; RECORD_BYTES + size_of::<u32>()];
         self.file.read_exact_at(&mut bytes, 0).ok()?;
         let (record, checksum) = bytes.split_at(RECORD_BYTES);
         postcard::from_bytes(record).ok().filter(|_| checksum == self.checksum(record))?
     }
 
-    pub(super) fn write(&self, crash: Option<Crash>) {
-        let mut bytes = wire::encode(&crash);
+    pub(crate) fn write(&self, crash: Option<Crash>) {
+        let mut bytes = postcard::to_stdvec(&crash).unwrap_or_default();
         bytes.resize(RECORD_BYTES, 0);
         bytes.extend(self.checksum(&bytes));
         if let Err(error) = self.file.write_all_at(&bytes, 0) {

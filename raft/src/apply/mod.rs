@@ -4,14 +4,39 @@
 //! |---|---|
 //! | [`applying`] | whether the storage is busy with a long run |
 //! | [`awaited`] | the batches whose replies this node needs |
-//! | [`committed`] | the results of committed writes |
 //! | [`parts`] | runs that the storage commits in several parts |
-//! | [`checkpoint`] | the content between two runs, for backups and digests |
 //! | [`active_expiry`] | the switch for background removal of expired keys |
+//! | [`read_view`] | the content between two runs, for backups and digests |
+//! | [`quarantine`] | the state of a storage that is not trusted |
+//! | [`monitor`] | watches the execution of a run: records where it is, and ends an endless loop |
+//! | [`crash`] | the record of where the last process died |
 
 pub mod active_expiry;
 pub(crate) mod applying;
 pub(crate) mod awaited;
-pub mod checkpoint;
-pub(crate) mod committed;
+pub(crate) mod crash;
+pub(crate) mod monitor;
 pub(crate) mod parts;
+pub(crate) mod quarantine;
+pub mod read_view;
+
+use std::sync::Arc;
+
+use self::monitor::Monitor;
+use crate::types::LogId;
+use crate::voided::ledger::Ledger;
+
+/// The applied and snapshot positions of the local storage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The last applied entry: reads see it.
+    pub applied: Option<LogId>,
+    /// The last entry in the newest snapshot.
+    pub snapshot: Option<LogId>,
+}
+
+/// What a member's state machine consults for each run.
+pub(crate) struct Guard {
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) monitor: Arc<Monitor>,
+}

@@ -59,7 +59,7 @@ impl Monitor {
         Self::default().start(config)
     }
 
-    pub(super) fn open(config: Live, data_dir: &Path, replay_end: u64) -> Arc<Self> {
+    pub(crate) fn open(config: Live, data_dir: &Path, replay_end: u64) -> Arc<Self> {
         let opened = CrashFile::open(data_dir);
         let file =
             opened.inspect_err(|error| tracing::warn!(%error, "crashes cannot be traced to a command")).ok();
@@ -83,11 +83,11 @@ impl Monitor {
         monitor
     }
 
-    pub(super) fn previous_crash(&self) -> Option<Crash> {
+    pub(crate) fn previous_crash(&self) -> Option<Crash> {
         self.lock().previous
     }
 
-    pub(super) fn forget_crash(&self) {
+    pub(crate) fn forget_crash(&self) {
         if self.lock().previous.take().is_some() {
             self.record(None);
         }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use tokio::sync::{RwLock, RwLockWriteGuard, watch};
 
-use crate::health::alarms::{Alarms, Kind};
+use crate::report::alarms::{Alarms, Kind};
 use crate::types::NodeId;
 
 /// Why a storage is not trusted.

@@ -1,7 +1,7 @@
-//! Snapshots between apply runs: immediately for a backup, or at a given index to compare replicas.
+//! Read views of the content between apply runs: immediately for a backup, or at a given index to compare replicas.
 //!
-//! The apply task holds the `turn` lock, ends a run at every index for which [`Checkpointer::is_awaited`] is true, and
-//! reports its progress with [`Checkpointer::reached`]. A digest therefore matches its index exactly, even under load.
+//! The apply task holds the `turn` lock, ends a run at every index for which [`ReadViews::is_awaited`] is true, and
+//! reports its progress with [`ReadViews::reached`]. A digest therefore matches its index exactly, even under load.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,8 +12,8 @@ use adapter::{Adapter, Snapshot, StorageError};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
+use super::quarantine::Quarantine;
 use crate::host;
-use crate::integrity::quarantine::Quarantine;
 
 /// The maximum number of pending digest requests.
 pub const MAX_PENDING_DIGESTS: usize = 16;
@@ -52,15 +52,15 @@ struct Awaited {
 }
 
 /// Takes snapshots of an adapter's content while nothing is being applied.
-pub struct Checkpointer {
+pub struct ReadViews {
     adapter: Arc<dyn Adapter>,
     turn: Arc<tokio::sync::Mutex<()>>,
     awaited: Mutex<Vec<Awaited>>,
     quarantine: Arc<Quarantine>,
 }
 
-impl Checkpointer {
-    /// Creates a checkpointer. Every task that modifies the adapter must hold `turn`.
+impl ReadViews {
+    /// Every task that modifies the adapter must hold `turn`.
     pub fn new(adapter: Arc<dyn Adapter>, turn: Arc<tokio::sync::Mutex<()>>) -> Self {
         Self { adapter, turn, awaited: Mutex::default(), quarantine: Arc::default() }
     }
@@ -79,12 +79,6 @@ impl Checkpointer {
     pub async fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
         let _turn = self.turn().await;
         self.take()
-    }
-
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub async fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        self.snapshot().await
     }
 
     /// Waits until `index` is applied and returns the digest of the data at exactly that index.
@@ -154,10 +148,6 @@ impl Checkpointer {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{Checkpointer as Freezer, MAX_PENDING_DIGESTS as MOST_AWAITED};
-
 #[cfg(test)]
 mod tests {
     use adapter::memory::MemoryAdapter;
@@ -166,13 +156,13 @@ mod tests {
 
     #[tokio::test]
     async fn digest_requests_are_accepted_up_to_the_limit() {
-        let checkpointer = Checkpointer::new(Arc::new(MemoryAdapter::new()), Arc::default());
+        let read_views = ReadViews::new(Arc::new(MemoryAdapter::new()), Arc::default());
         let mut pending = Vec::new();
         for index in 1..=MAX_PENDING_DIGESTS as u64 {
-            pending.push(checkpointer.pin(index).await.unwrap());
+            pending.push(read_views.pin(index).await.unwrap());
         }
-        assert!(matches!(checkpointer.pin(99).await, Err(DigestError::Busy)));
+        assert!(matches!(read_views.pin(99).await, Err(DigestError::Busy)));
         pending.pop();
-        assert!(checkpointer.pin(99).await.is_ok());
+        assert!(read_views.pin(99).await.is_ok());
     }
 }

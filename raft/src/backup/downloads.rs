@@ -24,7 +24,7 @@ use super::source::Source;
 use super::unconfirmed::Unconfirmed;
 use crate::error::ReadError;
 use crate::log_store::{LogHold, LogStore};
-use crate::state_machine::reserve::Reserve;
+use crate::snapshot::reserve::Reserve;
 
 /// The maximum number of concurrent snapshot downloads.
 pub const MAX_DOWNLOADS: usize = 4;

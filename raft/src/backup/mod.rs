@@ -15,14 +15,13 @@ use adapter::Position;
 use serde::Serialize;
 
 pub use crate::log_store::LogHold;
-pub use crate::state_machine::replay::{EntryCommands, Replay, ReplayError, commands_in, time_of};
-pub use crate::voiding::decision::Void;
+pub use crate::voided::decision::Void;
 pub use downloads::{
     Backups, Hold, IDLE, MAX_BACKUP_CHUNK_BYTES, MAX_DOWNLOADS, Piece, StartedBackup, TakeError,
 };
 pub use source::{LogError, Point, Source};
 
-use crate::state_machine::{AppliedMetadata, MarkError};
+use crate::applied_metadata::{AppliedMetadata, MarkError};
 use crate::types::NodeId;
 
 /// Where a backup's data comes from.
@@ -71,9 +70,3 @@ impl Origin {
         })
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{MAX_BACKUP_CHUNK_BYTES as MOST_PIECE, MAX_DOWNLOADS as MOST, StartedBackup as Begun};
-#[doc(hidden)]
-pub use crate::restore::{Restore, RestoreError};

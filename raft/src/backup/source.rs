@@ -9,13 +9,13 @@ use openraft::RaftLogReader as _;
 use tokio::sync::watch;
 
 use super::{TakeError, Void};
-use crate::apply::checkpoint::Checkpointer;
+use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::apply::read_view::ReadViews;
+use crate::apply::{Guard, Progress};
 use crate::codec::encode_entry;
+use crate::history::{self, History};
 use crate::log_store::LogReader;
-use crate::state_machine::history::{self, History};
-use crate::state_machine::{AppliedMetadata, MarkError, Progress};
 use crate::types::Entry;
-use crate::voiding::Guard;
 
 /// A place in one history of the log. Two logs that share a point have the same entries up to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +55,7 @@ pub enum LogError {
 /// The parts of a member's state machine that backups use.
 pub struct Source {
     pub(crate) cluster_id: Bytes,
-    pub(crate) checkpointer: Arc<Checkpointer>,
+    pub(crate) read_views: Arc<ReadViews>,
     pub(crate) log: LogReader,
     pub(crate) history: Arc<History>,
     pub(crate) progress: watch::Receiver<Progress>,
@@ -95,7 +95,7 @@ impl Source {
 
     async fn marked_snapshot(&self) -> Result<(Box<dyn Snapshot>, AppliedMetadata), TakeError> {
         let applied = self.applied();
-        let snapshot = self.checkpointer.snapshot().await?;
+        let snapshot = self.read_views.snapshot().await?;
         if snapshot.applied().position.index < applied {
             return Err(TakeError::Behind);
         }

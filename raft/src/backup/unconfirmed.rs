@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use adapter::snapshot::{Digest, Header, Origin, read_header, with_header};
 use adapter::{Applied, Position, Snapshot, StorageError};
 
-use crate::state_machine::AppliedMetadata;
+use crate::applied_metadata::AppliedMetadata;
 use crate::version;
 
 const LABEL: &[u8] = b"\0taken without a quorum";

@@ -5,6 +5,8 @@
 //! | this one | single-entry batches and forwarding |
 //! | [`upload`] | oversized batches, proposed in chunks |
 
+#[cfg(test)]
+pub(crate) mod silent_peers;
 mod upload;
 
 use std::pin::pin;
@@ -20,20 +22,19 @@ use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
 use crate::apply::applying::{self, Applying};
 use crate::apply::awaited::Awaited;
-use crate::apply::committed::Committed;
+use crate::apply::quarantine::Quarantine;
+use crate::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::disk_space::Room;
-use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
+use crate::election::leadership::{Leadership, Route, StaleLeaderTimeouts};
 use crate::election::majority;
 use crate::error::ProposeError;
 use crate::host;
-use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::network::message::Proposed;
-use crate::network::path;
 use crate::network::pool::CallError;
-use crate::network::wire;
-use crate::proposer::{Consensus, LARGE, Outcome, Route, allowance};
+use crate::network::{path, wire};
+use crate::proposer::{Consensus, LARGE, Outcome, allowance};
 use crate::read::lease::Lease;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;

@@ -17,16 +17,18 @@ use openraft::raft::{
 use openraft::{RaftNetwork, RaftNetworkFactory, ServerState, Snapshot};
 use tokio::sync::watch;
 
+use super::{ConsensusDeps, RaftConsensus};
 use crate::TypeConfig;
+use crate::apply::Progress;
 use crate::apply::awaited::Awaited;
-use crate::consensus::{ConsensusDeps, RaftConsensus};
 use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
 use crate::log_store::{LogStore, Options};
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
 use crate::read::lease::Lease;
-use crate::state_machine::{KiwiStateMachine, Progress, SnapshotStore};
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::KiwiStateMachine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Peer, Raft, Vote};
 

@@ -8,11 +8,11 @@ use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Duration, sleep};
 
 use super::RaftConsensus;
-use crate::host;
-use crate::proposer::{Outcome, Route};
-use crate::state_machine::AppliedMetadata;
+use crate::applied_metadata::AppliedMetadata;
+use crate::election::leadership::Route;
+use crate::proposer::Outcome;
 use crate::task::boxed::Boxed;
-use crate::version;
+use crate::{host, version};
 
 /// The chunk size in bytes, small enough for every node to persist quickly.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ticket::Ticket;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::host;
 use crate::version::WITH_TICKETS;
 

@@ -6,8 +6,6 @@ use std::io::{self, Write};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use crate::state_machine::Footprint;
-
 /// The measurements from which that space is estimated.
 #[derive(Debug, Default)]
 pub(crate) struct NextDump {
@@ -21,10 +19,10 @@ pub(crate) struct NextDump {
 }
 
 impl NextDump {
-    pub(crate) fn note_snapshot(&self, footprint: Footprint, covered: u64) {
+    pub(crate) fn note_snapshot(&self, bytes: u64, next_is_checkpoint: bool, covered: u64) {
         self.covered.store(covered, Relaxed);
-        self.is_needed.store(!footprint.next_is_checkpoint, Relaxed);
-        self.snapshot_bytes.store(footprint.newest.bytes, Relaxed);
+        self.is_needed.store(!next_is_checkpoint, Relaxed);
+        self.snapshot_bytes.store(bytes, Relaxed);
     }
 
     pub(crate) fn note_log(&self, appended: u64) {
@@ -81,9 +79,8 @@ mod tests {
 
     #[test]
     fn a_dump_needs_the_smaller_estimate_less_what_is_written() {
-        let (dump, mut footprint) = (NextDump::default(), Footprint::default());
-        footprint.newest.bytes = 70;
-        dump.note_snapshot(footprint, 200);
+        let dump = NextDump::default();
+        dump.note_snapshot(70, false, 200);
         dump.note_log(230);
         assert_eq!([99, 100, 101].map(|live| dump.bytes(0, || Some(live))), [99, 100, 100]);
         assert_eq!([400, 404].map(|free| dump.bytes(free, || Some(500))), [100, 0]);
@@ -92,7 +89,7 @@ mod tests {
         assert_eq!(dump.bytes(0, || Some(500)), 60);
         drop(out);
         assert_eq!(dump.bytes(0, || Some(500)), 100);
-        dump.note_snapshot(Footprint { next_is_checkpoint: true, ..footprint }, 200);
+        dump.note_snapshot(70, true, 200);
         assert_eq!(dump.bytes(0, || Some(500)), 0);
     }
 }

@@ -12,15 +12,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, timeout_at};
 
-use crate::election::state::Elections;
+use super::state::Elections;
 use crate::network::body::Outgoing;
 use crate::network::message::{Proposed, StatusReport};
-use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
 use crate::network::proxies::{Leader, LeaderPlace};
-use crate::network::wire;
-use crate::proposer::Route;
+use crate::network::{path, wire};
 use crate::read::index::Voters;
 use crate::time::remote_clock::{Reading, RemoteClocks};
 use crate::types::{LogId, NodeId, Peer, Raft, ServerMetrics};
@@ -46,6 +44,17 @@ impl StaleLeaderTimeouts {
     /// For writes: a leader replies to all of them before it transfers leadership, but the replies may still be in
     /// flight. A hung leader has been silent for longer than this by the time its successor is elected.
     pub(crate) const AFTER_TRANSFER: Duration = Duration::from_millis(300);
+}
+
+/// Where a request for the leader goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// This node leads.
+    Here,
+    /// That node leads.
+    To(NodeId),
+    /// No leader is known.
+    Nowhere,
 }
 
 /// The current leader, according to openraft's latest metrics.

@@ -5,7 +5,7 @@ use crate::membership::change::{Change, ChangeError};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
-use crate::voiding::decision::{VoidTarget, Voided};
+use crate::voided::decision::{VoidTarget, Voided};
 
 /// Reports status, and changes the membership, the leader and the cluster version.
 ///

@@ -2,7 +2,7 @@
 
 use adapter::snapshot::Digest;
 
-use crate::apply::checkpoint::DigestError;
+use crate::apply::read_view::DigestError;
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::task::boxed::Boxed;
 

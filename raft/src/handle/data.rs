@@ -7,7 +7,7 @@ use bytes::Bytes;
 use conf::Consistency;
 
 use super::Lead;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::network::proxies::{Proxies, Unanswered};

@@ -11,11 +11,11 @@ pub use self::admin::AdminService;
 pub use self::backup::BackupService;
 pub use self::data::DataService;
 pub use self::service::Service;
+use crate::applied_metadata::AppliedMetadata;
 pub use crate::error::{ProposeError, ReadError};
 pub use crate::membership::change::{Change, ChangeError};
-use crate::state_machine::AppliedMetadata;
 use crate::types::NodeId;
-pub use crate::voiding::decision::{VoidTarget, Voided};
+pub use crate::voided::decision::{VoidTarget, Voided};
 
 /// Where a client's command for the leader goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +57,3 @@ impl std::ops::Deref for Handle {
         &*self.0
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use crate::{
-    Committed,
-    boxed::Boxed,
-    status::{MemberStatus, NodeStatus, Role},
-};

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use conf::Consistency;
 
 use super::{AdminService, BackupService, DataService, Lead, VoidTarget, Voided};
-use crate::apply::checkpoint::DigestError;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::apply::read_view::DigestError;
 use crate::backup::{Backups, StartedBackup, TakeError};
+use crate::committed::{Committed, LateReplies};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::health::HealthView;

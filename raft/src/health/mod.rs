@@ -2,7 +2,6 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `alarms` | faults that a node has found in itself |
 //! | `headroom` | the free disk space of the members |
 //! | [`link`] | one link as this node measures it, with hysteresis |
 //! | [`report`] | the link reports that nodes exchange |
@@ -14,7 +13,6 @@
 //! its reply carry all fresh reports that the sender has, so reports spread over any remaining path. The monitor never
 //! waits for Raft or blocks it.
 
-pub(crate) mod alarms;
 mod datagram;
 mod headroom;
 mod judge;
@@ -33,10 +31,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 pub use crate::network::traffic::Connections;
-pub use alarms::Alarm;
+pub use crate::report::alarms::Alarm;
 pub use view::{Fault, HealthView, LinkHealth, LinkState, MemberHealth, MemberState};
 
-use self::alarms::Alarms;
 use self::datagram::{Datagrams, HealthDatagram, Key};
 use self::headroom::Headroom;
 use self::judge::{Debouncer, Evidence};
@@ -47,6 +44,7 @@ use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
 use crate::network::wire::{self, Malformed};
+use crate::report::alarms::Alarms;
 use crate::time::boot_clock::{self, Moment};
 use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;

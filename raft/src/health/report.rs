@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::alarms::Alarm;
 use super::link::Measured;
 use super::view::Fault;
 use crate::network::wire::{self, Malformed};
+use crate::report::alarms::Alarm;
 use crate::time::boot_clock::Moment;
 use crate::time::log_clock::ClockReport;
 use crate::types::NodeId;

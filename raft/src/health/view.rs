@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::alarms::Alarm;
 use crate::network::traffic::Connections;
+use crate::report::alarms::Alarm;
 use crate::types::NodeId;
 
 /// The state of the link from one member to another.

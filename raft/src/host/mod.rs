@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | sockets | [`socket`] | `tokio::net` |
 //! | time | `tokio::time::Instant`, [`unix_time`], [`crate::time::boot_clock`] | `std::time` |
-//! | the log's files | [`Device`] | |
+//! | the log's files | [`crate::log_store::simulated`] | |
 //! | blocking work | [`spawn_blocking`] | `tokio::task::spawn_blocking`, `tokio::fs` |
 //! | state of the process | [`process`], [`crate::failure`] | statics |
 //! | randomness and order | [`random`], `BTreeMap` | `rand::random`, iterating over a `HashMap` |
@@ -18,7 +18,6 @@ pub(crate) mod socket;
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -31,8 +30,6 @@ use tokio::time::Instant;
 
 pub use self::bug::Bug;
 pub use self::socket::PeerListener;
-use crate::log_store::OpenError;
-use crate::log_store::device::{Device, Recovered};
 use crate::task::boxed::Boxed;
 
 /// Whether this build can run on a simulated host.
@@ -52,9 +49,6 @@ pub trait Host: Send + Sync {
 
     /// The wall clock.
     fn unix_time(&self) -> Duration;
-
-    /// Opens or creates the Raft log in this directory.
-    fn open_log(&self, path: &Path) -> Result<(Box<dyn Device>, Recovered), OpenError>;
 
     /// Completes when the disk is ready for one blocking task.
     fn disk_access(&self) -> Boxed<'static, ()>;

@@ -14,12 +14,12 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::bookmark::{Bookmark, BookmarkFile};
-use super::quarantine::Quarantine;
 use super::tally::Tally;
-use crate::apply::checkpoint::{Checkpointer, DigestError};
+use crate::apply::quarantine::Quarantine;
+use crate::apply::read_view::{DigestError, ReadViews};
 use crate::host;
 use crate::network::wire;
-use crate::state_machine::SnapshotStore;
+use crate::snapshot::store::SnapshotStore;
 
 /// A pass is over if its coordinator is silent for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -80,7 +80,7 @@ struct State {
 
 /// Answers coordinators, and knows when this member needs the next pass.
 pub(crate) struct Participant {
-    checkpointer: Arc<Checkpointer>,
+    read_views: Arc<ReadViews>,
     quarantine: Arc<Quarantine>,
     keeper: SnapshotStore,
     bookmark: BookmarkFile,
@@ -88,10 +88,10 @@ pub(crate) struct Participant {
 }
 
 impl Participant {
-    pub(crate) fn new(checkpointer: Arc<Checkpointer>, keeper: SnapshotStore, data_dir: &Path) -> Self {
+    pub(crate) fn new(read_views: Arc<ReadViews>, keeper: SnapshotStore, data_dir: &Path) -> Self {
         let (quarantine, bookmark) = (Arc::clone(&keeper.shared.quarantine), BookmarkFile::new(data_dir));
         let state = State { session: None, since: Instant::now(), longest: FIRST_AFTER, result: None };
-        Self { checkpointer, quarantine, keeper, bookmark, state: Mutex::new(state) }
+        Self { read_views, quarantine, keeper, bookmark, state: Mutex::new(state) }
     }
 
     /// Whether a pass has been due for `delay`, and none is running.
@@ -156,7 +156,7 @@ impl Participant {
 
     async fn read(&self, pass: u64, from: SliceStart, index: u64) -> Option<Option<u64>> {
         self.in_session(pass, |session| session.reading = None)?;
-        let pinned = match self.checkpointer.pin(index).await {
+        let pinned = match self.read_views.pin(index).await {
             Err(DigestError::Passed { applied }) => return Some(Some(applied)),
             pinned => pinned.ok()?,
         };

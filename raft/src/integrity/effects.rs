@@ -11,9 +11,9 @@ use adapter::effect_hash::BatchHash;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::verdict::Verdict;
 use super::witnesses::Witnesses;
 use crate::network::wire;
-use crate::repair::divergence::Verdict;
 use crate::types::NodeId;
 
 /// The entries whose hashes are remembered. With the sum before them, they fill 1 MiB.

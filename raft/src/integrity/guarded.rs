@@ -22,8 +22,8 @@ use bytes::Bytes;
 use conf::Live;
 use serde::{Deserialize, Serialize};
 
-use super::quarantine::{Fault, Quarantine};
 use super::{Request, ask};
+use crate::apply::quarantine::{Fault, Quarantine};
 use crate::election::leadership::Leadership;
 use crate::read::watermark::Watermark;
 

@@ -1,5 +1,5 @@
-//! Compares replicas, and quarantines a corrupt or diverged storage until [`crate::repair`] has rebuilt it. The tasks
-//! that drive this belong to a member.
+//! Compares replicas. A corrupt or diverged storage is [quarantined](crate::apply::quarantine) until [`crate::repair`]
+//! has rebuilt it. The tasks that drive this belong to a member.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -8,11 +8,8 @@
 //! | [`tally`] | the result of such a comparison |
 //! | [`bookmark`] | where an interrupted one resumes |
 //! | [`witnesses`] | the members that count for a majority in any comparison |
-//! | [`provenance`] | whether this member's content is an unconfirmed copy |
-//! | [`quarantine`] | the state of a storage that is not trusted |
 //! | [`guarded`] | the storage as clients see it, which forwards reads during a quarantine |
-//! | [`fetch`] | fetches a snapshot from a sound peer |
-//! | [`evidence`] | keeps diverged content for inspection |
+//! | [`verdict`] | the result of comparing digests or effects |
 //!
 //! None of this needs a cluster version. A release without it answers that the path is unknown, and is left
 //! out of comparisons.
@@ -20,12 +17,9 @@
 pub(crate) mod bookmark;
 pub(crate) mod content;
 pub(crate) mod effects;
-pub(crate) mod evidence;
-pub(crate) mod fetch;
 pub(crate) mod guarded;
-pub(crate) mod provenance;
-pub(crate) mod quarantine;
 pub(crate) mod tally;
+pub(crate) mod verdict;
 pub(crate) mod witnesses;
 
 use std::collections::BTreeMap;
@@ -39,6 +33,7 @@ use tokio::time::Instant;
 
 use crate::election::leadership::Leadership;
 use crate::network::{path, wire};
+use crate::snapshot::transfer::fetch;
 use crate::types::NodeId;
 
 /// A request to [`path::INTEGRITY`]. New variants go at the end.

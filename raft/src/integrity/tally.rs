@@ -6,8 +6,8 @@ use adapter::command::derived_keys;
 use adapter::snapshot::{KeyDigest, SliceStart};
 use serde::{Deserialize, Serialize};
 
+use super::verdict::Verdict;
 use super::witnesses::Witnesses;
-use crate::repair::divergence::Verdict;
 use crate::types::NodeId;
 
 /// The most keys that are named.

@@ -1,6 +1,6 @@
 //! Which members count when replicas differ.
 //!
-//! A *witness* has computed its content from the log itself, or has had its [copy](super::provenance) confirmed. Any
+//! A *witness* has computed its content from the log itself, or has had its [copy](crate::snapshot::provenance) confirmed. Any
 //! other member would agree with its source even if that is wrong, also on the effects of later entries.
 
 use std::collections::BTreeSet;

@@ -38,10 +38,6 @@ impl LogLimiter {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::LogLimiter as Quiet;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -195,12 +195,6 @@ impl RejectionCounter {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{
-    AuthThrottle as Guesses, LogLimiter as Quiet, RejectionCounter as Door, log_limiter as quiet,
-};
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic")]
 mod tests {

@@ -7,7 +7,7 @@ use super::device::{Device, Recovered};
 use super::error::OpenError;
 use super::extent::{Extent, HighWaterMark, ReadError};
 use super::options::Options;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 
 /// Checks that the log belongs to the data directory and has lost nothing, then claims it for writing. A new log is
 /// assigned its data ID.

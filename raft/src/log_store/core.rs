@@ -12,7 +12,7 @@ use super::extent::Extent;
 use super::options::Options;
 use super::timing::Timing;
 use super::window::Window;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::disk_space::DiskSpace;
 use crate::types::Vote;
 

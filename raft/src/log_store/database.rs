@@ -29,7 +29,7 @@ use super::journal_writer::{JournalWriter, flush, in_memory};
 use super::options::Options;
 use super::{key, window};
 use crate::codec::{decode_entry, encode_entry};
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::types::{Entry, LogId};
 
 const ENTRIES: &str = "entries";

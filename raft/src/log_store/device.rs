@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::error::OpenError;
 use super::extent::HighWaterMark;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::task::boxed::Boxed;
 use crate::types::{Entry, LogId, Vote};
 

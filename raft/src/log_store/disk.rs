@@ -29,7 +29,7 @@ use super::error::OpenError;
 use super::options::Options;
 use super::reader::budget;
 use super::segments::{self, Index, Loaded, Segments, State};
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::types::Entry;
 
 /// Where changes go.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use adapter::rocksdb_failure::{self, Cause};
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 
 /// Advice for a node that has lost acknowledged entries or its vote.
 const ADVICE: &str = "A node that votes without all the entries it has acknowledged can lose committed writes. Restore the \

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BufMut};
 use openraft::LeaderId;
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::disk_space;
 use crate::types::Vote;
 use adapter::durable_file;
@@ -134,7 +134,7 @@ impl Extent {
 
 /// The extent file's path in a data directory.
 pub(super) fn path(data_dir: &Path) -> PathBuf {
-    data_dir.join(crate::data_dir::identity::EXTENT_FILE)
+    data_dir.join(crate::identity::EXTENT_FILE)
 }
 
 fn encode(found: &Found) -> [u8; CONTENT_BYTES + 4] {

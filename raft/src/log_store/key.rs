@@ -1,7 +1,7 @@
 //! Keys of the `meta` column family.
 
 pub(super) const FORMAT: &str = "format";
-/// [`crate::data_dir::data_id::DataId`]: which log this is.
+/// [`crate::data_id::DataId`]: which log this is.
 pub(super) const DATA: &str = "data";
 /// [`crate::types::Vote`].
 pub(super) const VOTE: &str = "vote";

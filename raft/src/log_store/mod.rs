@@ -19,6 +19,7 @@
 //! | [`durable`] | publishes the durable index |
 //! | [`writer`], [`queue`] | group commit on the writer thread |
 //! | [`reader`] | reads entries from memory or disk |
+//! | [`simulated`] | opens the log on a simulated host |
 //! | [`timing`] | latency metrics |
 //! | [`error`] | errors from opening the log |
 //!
@@ -56,6 +57,7 @@ mod options;
 mod queue;
 mod reader;
 mod segments;
+pub mod simulated;
 mod timing;
 mod window;
 mod writer;
@@ -85,11 +87,10 @@ use self::hold::Postponed;
 use self::timing::Timing;
 use self::window::Window;
 use self::writer::{Done, Job, Writer};
-use crate::TypeConfig;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::disk_space::DiskSpace;
-use crate::host;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
+use crate::{TypeConfig, host};
 use adapter::durable_file;
 
 /// The Raft log. Clones are cheap and share the same log. It is flushed and closed when the last clone and the last
@@ -105,7 +106,7 @@ impl LogStore {
     /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the journal or the newest segment.
     pub fn open(data_dir: &Path, options: Options) -> Result<Self, OpenError> {
         let path = data_dir.join("log");
-        let (disk, recovered) = match host::simulated() {
+        let (disk, recovered) = match simulated::host() {
             Some(host) => host.open_log(&path)?,
             None if options.data.is_some() && !Disk::is_there(&path) => return Err(OpenError::Lost { path }),
             None => Disk::open(&path, &options).map(|(disk, recovered)| (Box::new(disk) as _, recovered))?,

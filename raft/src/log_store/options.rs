@@ -2,7 +2,7 @@
 
 use conf::Durability;
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::types::NodeId;
 
 /// The options for opening a log.

@@ -11,10 +11,9 @@ use tokio::sync::watch;
 use super::core::Core;
 use super::device::DiskError;
 use super::window;
-use crate::TypeConfig;
 use crate::disk_space::DiskSpace;
-use crate::host;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
+use crate::{TypeConfig, host};
 
 const UNBOUNDED: usize = usize::MAX;
 /// The number of entries per step when searching backwards for a membership.
@@ -90,7 +89,7 @@ impl LogReader {
     /// The fingerprint of the entry at `index`, if it can be read.
     pub(crate) async fn fingerprint(&self, index: u64) -> Option<u64> {
         let entries = self.read(index..index.saturating_add(1), UNBOUNDED).await.ok()?;
-        entries.first().map(crate::state_machine::history::fingerprint)
+        entries.first().map(crate::history::fingerprint)
     }
 
     /// Reads every entry from disk, and returns the first that is corrupt. Calls `pace` with the size of each read.

@@ -16,11 +16,11 @@ use super::change::{Change, ChangeError, View};
 use super::dead::{DeadVoterDetector, Declared};
 use super::plan::{self, Action};
 use super::transfer::{Transfer, TransferMode};
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::Progress;
 use crate::consensus::RaftConsensus;
 use crate::discovery::roll::ResolvedSeeds;
-use crate::election::leadership::Leadership;
-use crate::proposer::Route;
-use crate::state_machine::{AppliedMetadata, Progress};
+use crate::election::leadership::{Leadership, Route};
 use crate::types::{NodeId, Peer, Raft, TargetRole};
 use crate::version;
 

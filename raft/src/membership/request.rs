@@ -7,10 +7,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::change::{Change, ChangeError, View};
-use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
+use crate::election::leadership::{Leadership, Route, StaleLeaderTimeouts};
 use crate::network::pool::CallError;
 use crate::network::{path, wire};
-use crate::proposer::Route;
 use crate::types::NodeId;
 
 /// How long to wait for a change to complete. The change continues after a timeout.

@@ -15,9 +15,9 @@ use super::change::ChangeError;
 use super::dead::DeadVoterDetector;
 use super::manager::ConfigChangeManager;
 use super::transfer::Transfer;
+use crate::consensus::silent_peers::SilentPeersLeader;
 use crate::proposer::Proposer;
 use crate::proposer::limits::limits;
-use crate::silent_peers::SilentPeersLeader;
 use crate::types::{Peer, TargetRole};
 
 fn manager(leader: &SilentPeersLeader) -> ConfigChangeManager {

@@ -30,15 +30,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::TransferError;
-use crate::election::leadership::{Leadership, STATUS_TIMEOUT};
+use crate::election::leadership::{Leadership, Route, STATUS_TIMEOUT};
 use crate::election::state::Elections;
-use crate::health::alarms::impair_leading;
 use crate::log_store::LogStore;
 use crate::network::message::StatusReport;
 use crate::network::{path, wire};
-use crate::proposer::{Consensus, Proposer, Route};
+use crate::proposer::{Consensus, Proposer};
 use crate::read::index::Quorum;
 use crate::read::lease::Lease;
+use crate::report::alarms::impair_leading;
 use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 

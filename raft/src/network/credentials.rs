@@ -4,13 +4,29 @@ use std::sync::Arc;
 
 use conf::Live;
 
+use super::path;
 use super::secrets::Secrets;
 use super::version::Versions;
 use crate::types::NodeId;
-use crate::voiding::ledger::Ledger;
+use crate::voided::ledger::Ledger;
 
 /// The handshake encodes the length of the cluster ID in one byte.
 const MAX_CLUSTER_BYTES: usize = u8::MAX as usize;
+
+/// Why a request to or from a peer is not let through.
+pub(crate) const FENCED: &str = "the two nodes have not agreed on the voided commands yet";
+
+/// The requests that carry no votes, entries or content.
+const UNFENCED: &[&str] = &[
+    path::VOID,
+    path::STATUS,
+    path::HEALTH,
+    path::INTRODUCTION,
+    path::WITNESS,
+    path::JOIN,
+    path::REJOIN,
+    path::MEMBERSHIP,
+];
 
 /// Why the credentials cannot be created.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +108,11 @@ impl Credentials {
         })
     }
 
+    /// Whether a request to or from a peer must be refused.
+    pub(crate) fn fences(&self, peer: NodeId, path: &str) -> bool {
+        !self.ledger.agrees_with(peer) && !UNFENCED.contains(&path)
+    }
+
     /// The claim that this node presents when it connects to `target`.
     pub(crate) fn claim(&self, target: NodeId) -> Claim {
         Claim { node: self.node, target, cluster: (*self.cluster).to_owned() }
@@ -127,6 +148,18 @@ impl Credentials {
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
+    use crate::voided::decision::Void;
+
+    #[tokio::test]
+    async fn a_peer_that_lacks_a_decision_is_fenced_but_can_learn_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let ledger = Ledger::open(directory.path(), 0).unwrap();
+        let node = Credentials { ledger, ..Credentials::new(1, "c", "secret").unwrap() };
+        let fenced = || [path::APPEND, path::VOID].map(|path| node.fences(2, path));
+        assert_eq!(fenced(), [false, false]);
+        node.ledger.update(|state| state.adopt(Void::new(5, 1, 0), 0)).await.unwrap();
+        assert_eq!(fenced(), [true, false]);
+    }
 
     fn of(node: NodeId, cluster: &str) -> Credentials {
         Credentials::new(node, cluster, "a secret of the tests").unwrap()

@@ -8,8 +8,8 @@ use std::time::Duration;
 use adapter::CommandBuffer;
 use serde::{Deserialize, Serialize};
 
-use crate::apply::committed::Committed;
-use crate::data_dir::data_id::DataId;
+use crate::committed::Committed;
+use crate::data_id::DataId;
 use crate::dedup::Ticket;
 use crate::error::ProposeError;
 use crate::read::index::Refused;

@@ -14,48 +14,34 @@
 //! | [`frames`] | small RPCs multiplexed on one connection |
 //! | [`traffic`] | per-peer traffic metrics |
 //! | [`wire`] | body encodings |
-//! | [`client`] | openraft's RPC client |
-//! | [`follower`], [`encoded`] | appends to one follower |
-//! | [`sending`] | appends that continue after their caller is cancelled |
-//! | [`pipeline`] | sends entries to a distant follower ahead of openraft |
 //! | [`round_trip`] | the network's round-trip time |
-//! | [`commits`] | deferred commit notifications |
-//! | [`contact`] | stops the heartbeats of a leader without a majority |
 //! | [`message`] | requests and responses other than openraft's RPCs |
-//! | [`snapshot`] | resumable snapshot transfer |
 //! | [`proxies`] | requests between the proxies of different nodes |
+//! | [`introductions`] | what a starting node learns from the other members |
 //!
-//! The server side is in [`crate::server`].
+//! The server side is in [`crate::server`], and openraft's client in [`crate::replication`].
 //!
 //! A connection starts with the handshake, in which both sides prove knowledge of the secret without revealing it, and
 //! identify the cluster, the caller and the target node. HTTP/1.1 follows, without further authentication. One
 //! connection to each member is upgraded to frames, and carries the RPCs on the read and write paths.
 
-pub mod client;
 pub mod fuzz;
+pub(crate) mod introductions;
 pub mod peers;
 pub mod proxies;
 
 pub(crate) mod body;
-pub(crate) mod commits;
-pub(crate) mod contact;
 pub(crate) mod credentials;
-mod encoded;
-mod follower;
 pub(crate) mod frames;
 pub(crate) mod gate;
 pub(crate) mod handshake;
-pub(crate) mod matched;
 pub(crate) mod message;
 #[cfg(test)]
 pub(crate) mod mock;
-mod pipeline;
 pub(crate) mod pool;
 mod round_trip;
 pub(crate) mod secret;
 pub(crate) mod secrets;
-mod sending;
-pub(crate) mod snapshot;
 pub(crate) mod traffic;
 pub(crate) mod version;
 pub(crate) mod wire;
@@ -124,7 +110,3 @@ pub mod path {
     /// An outgoing leader asks the node to start an election.
     pub const ELECT: &str = "/raft/elect";
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub mod server {}

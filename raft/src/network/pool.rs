@@ -256,8 +256,8 @@ impl Pool {
     }
 
     fn check_fence(&self, path: &str) -> Result<(), CallError> {
-        let is_fenced = self.credentials.ledger.fences(self.target, path);
-        if is_fenced { Err(self.not_sent(crate::voiding::ledger::FENCED)) } else { Ok(()) }
+        let is_fenced = self.credentials.fences(self.target, path);
+        if is_fenced { Err(self.not_sent(crate::network::credentials::FENCED)) } else { Ok(()) }
     }
 
     async fn exchange(
@@ -452,7 +452,7 @@ impl Pool {
     }
 
     /// Keeps a connection for the next request.
-    pub(super) fn give_back(&self, connection: Connection) {
+    pub(crate) fn give_back(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if !connection.sender.is_closed() && idle.len() < MAX_IDLE {
             idle.push((connection, Instant::now()));

@@ -120,7 +120,3 @@ impl Proxies {
         self.respondent.get()
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::ProxyHandler as Respondent;

@@ -10,7 +10,7 @@
 //! appended := the response, in postcard | lease promise, milliseconds, in postcard
 //! status  := the report, in postcard | busy, milliseconds, in postcard | (alarms, pace)?, in postcard
 //! ```
-//! In version 1 an append has no `matched` ([`matched`](super::matched)). All numbers are little-endian.
+//! In version 1 an append has no `matched` ([`matched`](crate::replication::matched)). All numbers are little-endian.
 
 use std::time::Duration;
 

@@ -21,19 +21,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hyper::StatusCode;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::error::StartError;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::host::{Bug, has_bug};
+use crate::network::introductions::{Answer, Answers, ask_all};
 use crate::network::message::{InitialState, Introduction, Stage};
-use crate::network::path;
 use crate::network::peers::Peers;
-use crate::network::pool::CallError;
-use crate::network::wire;
+use crate::start_error::StartError;
 use crate::types::{Members, NodeId, Peer, Raft};
 
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -67,28 +63,6 @@ pub(super) enum Admission {
     /// A leader will bring this node up to date.
     Join,
 }
-
-/// A member's response to an introduction request.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Answer {
-    Nothing,
-    /// The member is still opening its data.
-    Starting,
-    Given(Introduction),
-    Refusal(String),
-}
-
-impl Answer {
-    pub(crate) fn given(&self) -> Option<&Introduction> {
-        match self {
-            Self::Given(said) => Some(said),
-            _ => None,
-        }
-    }
-}
-
-/// The responses by member.
-pub(crate) type Answers = BTreeMap<NodeId, Answer>;
 
 impl AdmissionCheck<'_> {
     /// Polls the members until this node is admitted or refused.
@@ -259,28 +233,6 @@ fn by_quorum(
         }
     }
     Some(Ok(Admission::Join))
-}
-
-/// Requests an introduction from all other members concurrently, with a timeout of `patience`.
-pub(crate) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, patience: Duration) -> Answers {
-    let mut asking = JoinSet::new();
-    for (id, peer) in members.iter().filter(|(id, _)| **id != me) {
-        let (id, pool) = (*id, peers.at(*id, &peer.raft));
-        asking.spawn(async move {
-            let answer = pool.call(path::INTRODUCTION, Vec::new(), Instant::now() + patience).await;
-            (id, hear(answer.map(|answer| wire::decode::<Introduction>(&answer))))
-        });
-    }
-    asking.join_all().await.into_iter().collect()
-}
-
-fn hear(answer: Result<Result<Introduction, wire::Malformed>, CallError>) -> Answer {
-    match answer {
-        Ok(Ok(said)) => Answer::Given(said),
-        Err(CallError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => Answer::Starting,
-        Err(error @ CallError::Refused { .. }) => Answer::Refusal(error.to_string()),
-        Ok(Err(_)) | Err(_) => Answer::Nothing,
-    }
 }
 
 /// The id of a cluster that was not given one: 32 hex digits made from its members.

@@ -33,7 +33,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::election::leadership::Leadership;
 use crate::election::majority;
 use crate::election::state::Elections;
-use crate::health::alarms::Alarms;
 use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::{PreVote, PreVoteAnswer};
@@ -41,6 +40,7 @@ use crate::network::pool::CallError;
 use crate::network::{path, wire};
 use crate::read::index::Quorum;
 use crate::read::lease::Lease;
+use crate::report::alarms::Alarms;
 use crate::types::{NodeId, Raft, Vote};
 
 /// How often the election timer is checked while there is no leader.
@@ -331,8 +331,8 @@ mod tests {
     use openraft::raft::AppendEntriesRequest;
 
     use super::*;
+    use crate::consensus::silent_peers::SilentPeersLeader;
     use crate::network::mock;
-    use crate::silent_peers::SilentPeersLeader;
     use crate::types::Peer;
 
     const TEST_TIMEOUT: Duration = Duration::from_secs(60);

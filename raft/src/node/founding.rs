@@ -7,8 +7,7 @@ use std::path::Path;
 
 use adapter::durable_file;
 
-use super::error::StartError;
-use crate::repair::replacement::failed;
+use crate::start_error::{StartError, failed};
 use crate::version;
 
 pub(crate) const FILE: &str = "founded";

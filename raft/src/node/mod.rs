@@ -3,7 +3,6 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | [`lifecycle`] | a node's lifecycle until it is a running member |
-//! | [`enrollment`] | the node's id and cluster at startup |
 //! | [`assembly`] | forms a cluster from nodes with identical configurations |
 //! | [`opening`] | opens the log and the storage, and checks that they match |
 //! | [`bootstrap`] | admits a node with an empty log |
@@ -18,9 +17,9 @@
 //! | [`retention`] | snapshot and log purge policy |
 //! | [`upkeep`] | background tasks |
 //! | [`measures`] | event counters |
-//! | [`error`] | startup errors |
+//! | [`claim`] | the node's id and cluster at startup |
 //!
-//! [`Node::begin`] reads the node's [`enrollment`]. Its [`lifecycle`] then opens its data, checks it with its
+//! [`Node::begin`] reads the node's [enrollment](crate::enrollment). Its [`lifecycle`] then opens its data, checks it with its
 //! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
 //! [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
 
@@ -29,8 +28,7 @@ mod assembly;
 mod backlog;
 pub(crate) mod bootstrap;
 pub(crate) mod campaign;
-pub(crate) mod enrollment;
-pub(crate) mod error;
+mod claim;
 mod events;
 mod fitness;
 pub(crate) mod founding;
@@ -50,15 +48,16 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::assembly::removal::retire_if_removed;
 pub use self::assembly::survey::finds_cluster;
-pub use self::enrollment::{claim_data_dir, has_founded};
-pub use self::error::StartError;
+pub use self::claim::claim_data_dir;
 use self::lifecycle::NodeLifecycle;
 use crate::backup::Backups;
+pub use crate::enrollment::has_founded;
 use crate::handle::Handle;
 use crate::host::PeerListener;
 use crate::log_store::LogHold;
 pub use crate::repair::corruption::{note_if_corrupt, repair, repair_on};
 pub use crate::repair::refetch::open_storage;
+use crate::start_error::StartError;
 use crate::task::boxed::Boxed;
 
 /// A member of a cluster.
@@ -97,7 +96,7 @@ impl Node {
     ) -> Result<(Handle, Arrival), StartError> {
         let (live, raft_listener) = (config.into(), raft_listener.into());
         let backups = Backups::archiving(&live.load().node.data_dir, hold);
-        let enrolled = enrollment::find(&live.load())?;
+        let enrolled = claim::find(&live.load())?;
         Ok(match enrolled {
             Some(enrollment) => {
                 let (node, task) = NodeLifecycle::arrive(live, enrollment, adapter, raft_listener, backups);

@@ -8,17 +8,17 @@ use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
 use super::bootstrap::{Admission, AdmissionCheck, Newcomer};
-use super::enrollment::EnrollmentKind;
-use super::error::StartError;
-use crate::data_dir::identity::{self, Identity};
+use crate::enrollment::{EnrollmentKind, known_members};
 use crate::host;
+use crate::identity::{self, Identity};
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
 use crate::network::peers::Peers;
-use crate::repair::rejoin::Returning;
+use crate::repair::older_copy::Returning;
 use crate::repair::{conflict, corruption, divergence, refetch, refusal};
+use crate::start_error::StartError;
 use crate::state_machine::KiwiStateMachine;
-use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
+use crate::types::{LogId, Members, NodeId, StoredMembership, Vote, index_after};
 use crate::voiding::Voiding;
 
 /// A member's opened log and state machine.
@@ -151,21 +151,6 @@ impl Opened {
     }
 }
 
-/// The members at `applied` and those that the log names after it, or else the configured ones.
-pub(crate) async fn known_members(
-    log: &LogStore,
-    applied: Option<LogId>,
-    membership: &StoredMembership,
-    how: &EnrollmentKind,
-) -> Result<Members, StartError> {
-    let newest = log.reader().last_membership(index_after(applied)..index_after(log.last_log_id())).await;
-    let newest = newest.map_err(StartError::raft)?;
-    let memberships = [Some(membership.membership()), newest.as_ref()];
-    let nodes = memberships.into_iter().flatten().flat_map(|membership| membership.nodes());
-    let members: Members = nodes.map(|(id, peer)| (*id, peer.clone())).collect();
-    Ok(if members.is_empty() { how.members().cloned().unwrap_or_default() } else { members })
-}
-
 /// Opens the state machine, and checks that the log continues from it.
 async fn open_state_machine(
     adapter: &Arc<dyn Adapter>,
@@ -181,10 +166,6 @@ async fn open_state_machine(
     let state = log.get_log_state().await.map_err(StartError::raft)?;
     fits(log, progress.applied, state.last_purged_log_id, is_new).await?;
     Ok(state_machine)
-}
-
-pub(crate) fn index_after(id: Option<LogId>) -> u64 {
-    id.map_or(0, |id| id.index + 1)
 }
 
 /// Opens the log that the identity names, or records the log's id in an identity that has none. Also returns the

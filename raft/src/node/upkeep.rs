@@ -10,10 +10,11 @@ use metrics::Histogram;
 use tokio::time::{Instant, sleep};
 
 use crate::apply::active_expiry;
+use crate::election::leadership::Route;
 use crate::error::ProposeError;
 use crate::failure;
-use crate::health::alarms::{Alarms, Kind};
-use crate::proposer::{Consensus, Proposer, Route};
+use crate::proposer::{Consensus, Proposer};
+use crate::report::alarms::{Alarms, Kind};
 use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::Outcome;
 use super::{LARGE, RETRY_PAUSE};
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::dedup::{Claim, Outstanding, Ticket};
 use crate::error::ProposeError;
 

@@ -43,8 +43,9 @@ pub(crate) use waiting::Waiting;
 
 use self::limits::Limits;
 use crate::apply::applying::Applying;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::dedup::{Outstanding, Ticket};
+use crate::election::leadership::Route;
 use crate::election::majority::next_check;
 use crate::error::ProposeError;
 use crate::task::finishing::SpawnOnDrop;
@@ -68,17 +69,6 @@ const TIME_PER_ARGUMENT: Duration = Duration::from_micros(50);
 pub(crate) fn allowance(commands: &CommandBuffer) -> Duration {
     let arguments = TIME_PER_ARGUMENT.saturating_mul(u32::try_from(commands.args()).unwrap_or(u32::MAX));
     Duration::from_millis(commands.bytes().len() as u64 * 1000 / BYTES_PER_SECOND) + arguments
-}
-
-/// Where a batch goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Route {
-    /// This node leads.
-    Here,
-    /// That node leads.
-    To(NodeId),
-    /// No leader is known.
-    Nowhere,
 }
 
 /// The backend that commits or forwards the proposer's batches.

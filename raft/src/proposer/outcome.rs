@@ -2,7 +2,7 @@
 
 use adapter::{CommandBuffer, Reply};
 
-use crate::apply::committed::Committed;
+use crate::committed::Committed;
 use crate::dedup::Ticket;
 
 /// The outcome for a batch, or for one of its groups.

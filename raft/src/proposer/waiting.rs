@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::group::State;
 use crate::apply::applying::{self, Applying};
-use crate::apply::committed::Committed;
+use crate::committed::Committed;
 use crate::election::majority::next_check;
 use crate::error::ProposeError;
 

@@ -30,11 +30,11 @@ use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
-use crate::data_dir::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
+use crate::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
 use crate::log_store::{LogStore, OpenError, Options};
 use crate::repair::refusal;
-use crate::state_machine::checkpoints;
-use crate::state_machine::files::{Files, is_checkpoint};
+use crate::snapshot::checkpoints;
+use crate::snapshot::files::{Files, is_checkpoint};
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, Vote};
 use adapter::durable_file;
 

@@ -4,8 +4,9 @@ use conf::ClusterConfig;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
 use super::RecoverError;
+use crate::applied_metadata::AppliedMetadata;
 use crate::log_store::LogStore;
-use crate::state_machine::{AppliedMetadata, KiwiStateMachine};
+use crate::state_machine::KiwiStateMachine;
 use crate::types::LogId;
 
 /// Makes a snapshot if the storage has applied entries that the log can no longer supply.

@@ -5,7 +5,7 @@
 //! there are three checks:
 //! - a starting node compares a committed entry with the other members;
 //! - a follower compares the log ids that a leader sends with its committed one;
-//! - all members compare their [running hashes](crate::state_machine::history).
+//! - all members compare their [running hashes](crate::history).
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::log_store::LogStore;
 use crate::network::message::Witness;
 use crate::network::peers::Peers;
 use crate::network::{path, wire};
-use crate::node::error::StartError;
+use crate::start_error::StartError;
 use crate::types::{LogId, Members, NodeId};
 
 /// How long a member has to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether no log can hold both entries.
-pub(super) fn excludes(one: LogId, other: LogId) -> bool {
+pub(crate) fn excludes(one: LogId, other: LogId) -> bool {
     match other.index.cmp(&one.index) {
         Ordering::Less => other.leader_id > one.leader_id,
         Ordering::Equal => other != one,

@@ -13,10 +13,10 @@ use conf::{ClusterConfig, Live};
 use tokio::time::timeout;
 
 use super::replacement::{self, CORRUPT_MARKER};
-use crate::data_dir::identity::Identity;
 use crate::host::{self, PeerListener};
+use crate::identity::Identity;
 use crate::log_store::LogStore;
-use crate::node::error::StartError;
+use crate::start_error::StartError;
 
 /// How long a start waits for the other members to replace this node.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);

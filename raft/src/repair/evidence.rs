@@ -8,8 +8,8 @@ use adapter::durable_file::{self, LargeFile};
 use adapter::{Snapshot, StorageError};
 use bytes::Bytes;
 
-use crate::state_machine::AppliedMetadata;
-use crate::state_machine::reserve::{Reserve, ReserveCheckingWriter};
+use crate::applied_metadata::AppliedMetadata;
+use crate::snapshot::reserve::{Reserve, ReserveCheckingWriter};
 use crate::types::SnapshotFile;
 
 /// A node that diverges again and again keeps this many files: the first, and the newest.

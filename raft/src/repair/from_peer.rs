@@ -1,4 +1,4 @@
-//! Rebuilds a storage in [quarantine](crate::integrity::quarantine) from a peer's snapshot and this node's own log.
+//! Rebuilds a storage in [quarantine](crate::apply::quarantine) from a peer's snapshot and this node's own log.
 //!
 //! Nothing is replaced before the snapshot is here and verified. The state machine keeps advancing meanwhile, and waits
 //! only for the last part of the replay. After a crash the storage is either the old one or merely behind.
@@ -9,24 +9,25 @@ use std::sync::atomic::Ordering;
 
 use adapter::{StorageError, failpoint};
 
-use super::rebuild::{RebuildError, Replay};
+use super::evidence;
+use crate::apply::quarantine::Fault;
 use crate::host;
-use crate::integrity::evidence;
-use crate::integrity::fetch::{self, Wanted};
-use crate::integrity::quarantine::Fault;
 use crate::network::pool::Pool;
-use crate::state_machine::SnapshotStore;
+use crate::snapshot::store::SnapshotStore;
+use crate::snapshot::transfer::fetch::{self, Wanted};
+use crate::state_machine::machine::Machine;
+use crate::state_machine::rebuild::{RebuildError, Replay};
 use crate::types::LogId;
 
-impl SnapshotStore {
+impl Machine {
     /// Keeps the content of the suspended storage in the data directory, if it can be read.
-    pub(super) async fn keep_evidence(&self, data_dir: &Path) -> Result<(), RebuildError> {
-        let turn = Arc::clone(&self.shared.turn).lock_owned().await;
-        let (shared, data_dir) = (Arc::clone(&self.shared), data_dir.to_owned());
+    pub(super) async fn keep_evidence(self: &Arc<Self>, data_dir: &Path) -> Result<(), RebuildError> {
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let (shared, data_dir) = (Arc::clone(self), data_dir.to_owned());
         let kept = host::spawn_blocking(move || {
             let content = shared.adapter.snapshot()?;
             drop(turn);
-            evidence::keep(content, &data_dir, shared.cluster_id.clone())
+            evidence::keep(content, &data_dir, shared.snapshots.cluster_id.clone())
         });
         match kept.await.map_err(StorageError::engine("keep its content"))? {
             Ok(path) => {
@@ -42,21 +43,22 @@ impl SnapshotStore {
 
     /// Makes one attempt. Returns whether the quarantine has ended; another fault may have replaced this one.
     pub(super) async fn repair(
-        &self,
+        self: &Arc<Self>,
         fault: &Fault,
         peers: &[Arc<Pool>],
         is_chosen: bool,
     ) -> Result<bool, RebuildError> {
-        let shared = &*self.shared;
+        let shared = &**self;
         let wanted = Wanted { index: shared.watermark.index(), is_chosen };
-        let fetched = fetch::from_any(peers, wanted, &shared.files, &shared.cluster_id).await;
+        let fetched =
+            fetch::from_any(peers, wanted, &shared.snapshots.files, &shared.snapshots.cluster_id).await;
         let (mark, file) = fetched.map_err(RebuildError::Fetch)?;
         shared.quarantine.suspend();
         // openraft must not find a snapshot that is ahead of what it knows to be committed.
         self.until_applied(mark.applied).await;
-        let (turn, machine) = (shared.turn.lock().await, Arc::clone(&self.shared));
+        let (turn, machine) = (shared.turn.lock().await, Arc::clone(self));
         let fetched_index = mark.applied.map_or(0, |applied| applied.index);
-        let published = host::blocking_io(move || machine.files.publish_copy(&mark, file)).await;
+        let published = host::blocking_io(move || machine.snapshots.files.publish_copy(&mark, file)).await;
         let copy = published.map_err(StorageError::io("keep a snapshot"))?;
         drop(turn);
         failpoint::reached("repair-fetched");
@@ -74,7 +76,9 @@ impl SnapshotStore {
                 shared.restored.store(0, Ordering::Release);
                 replay.finish();
                 if is_chosen && fault.settles_dispute {
-                    self.confirm_copy(copy, fetched_index).await;
+                    SnapshotStore { shared: Arc::clone(&self.snapshots) }
+                        .confirm_copy(copy, fetched_index)
+                        .await;
                 }
                 return Ok(shared.quarantine.lift(fault));
             }
@@ -82,11 +86,11 @@ impl SnapshotStore {
     }
 
     fn applied(&self) -> Option<LogId> {
-        self.shared.progress.borrow().applied
+        self.progress.borrow().applied
     }
 
     async fn until_applied(&self, entry: Option<LogId>) {
-        // Cannot fail: `self.shared` owns the sender.
-        let _ = self.shared.progress.subscribe().wait_for(|progress| progress.applied >= entry).await;
+        // Cannot fail: `self` owns the sender.
+        let _ = self.progress.subscribe().wait_for(|progress| progress.applied >= entry).await;
     }
 }

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::rebuild::rebuild;
+use crate::apply::quarantine::Fault;
 use crate::disk_space::free_and_total;
-use crate::health::alarms::Kind;
 use crate::host;
-use crate::integrity::quarantine::Fault;
+use crate::report::alarms::Kind;
+use crate::snapshot::store::verified_mark;
 use crate::state_machine::machine::Machine;
-use crate::state_machine::verified_mark;
+use crate::state_machine::rebuild::rebuild;
 
 /// The pause after an attempt, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 9;
@@ -58,10 +58,10 @@ async fn replace(shared: &Machine, fault: &Fault) -> bool {
 
 /// Whether the snapshot and the log are intact, and a second copy of the storage fits. Blocking.
 fn is_possible(shared: &Machine, data_dir: &Path) -> bool {
-    let newest = || shared.files.newest().map(|(_, file)| file.path.clone());
+    let newest = || shared.snapshots.files.newest().map(|(_, file)| file.path.clone());
     let snapshot = newest();
     free_and_total(data_dir).is_none_or(|[free, _]| free > shared.adapter.health().bytes)
-        && snapshot.as_ref().is_none_or(|path| verified_mark(path, &shared.cluster_id).is_ok())
+        && snapshot.as_ref().is_none_or(|path| verified_mark(path, &shared.snapshots.cluster_id).is_ok())
         && shared.log.first_corrupt(|_| {}).is_none()
         && newest() == snapshot
 }

@@ -16,29 +16,30 @@
 //! | A snapshot to restore is corrupt or missing | at startup, by [opening] | fetch one from a peer | [`refetch`] |
 //! | The log or the `entry` file is corrupt | at startup; the log also by a read or the [scrub] | exit, rejoin under a new id at the next start | [`corruption`], [`replacement`], [`rejoining`] |
 //! | A member's data directory is empty | at startup, by [bootstrap] | rejoin under a new id | [`replacement`], [`rejoining`] |
-//! | The data directory is an older copy | at startup by [`rejoin`], later by [`log_check`] | exit, and stay refused | [`refusal`] |
+//! | The data directory is an older copy | at startup by [`older_copy`], later by [`log_check`] | exit, and stay refused | [`refusal`] |
 //! | Committed entries conflict with the cluster's | at startup by [`conflict`], later by [`log_check`] or the [comparison] | exit, and stay refused | [`refusal`] |
 //!
 //! Rejoining under a new id requires `cluster.rejoin`, and a majority that commits the change without this node.
 //!
 //! [bootstrap]: crate::node::bootstrap
 //! [comparison]: crate::node::member::comparison
+//! [`log_check`]: crate::node::member::log_check
 //! [opening]: crate::node::opening
-//! [quarantine]: crate::integrity::quarantine
+//! [quarantine]: crate::apply::quarantine
 //! [read]: crate::integrity::guarded
+//! [`rebuild`]: crate::state_machine::rebuild
+//! [`rejoining`]: crate::node::member::rejoining
 //! [scrub]: crate::node::member::scrub
 
 pub(crate) mod conflict;
 pub(crate) mod corruption;
 pub(crate) mod divergence;
+mod evidence;
 mod from_peer;
 mod from_self;
-pub(crate) mod log_check;
+pub(crate) mod older_copy;
 pub(crate) mod overruled;
-pub(crate) mod rebuild;
 pub(crate) mod refetch;
 pub(crate) mod refusal;
-pub(crate) mod rejoin;
-pub(crate) mod rejoining;
 pub(crate) mod replacement;
 pub(crate) mod task;

@@ -3,23 +3,23 @@
 //! A node cannot detect locally that its whole data directory is an older copy, because log, storage and identity are
 //! consistent. But the leader knows the node's match index, and the membership records its data directory id. Members
 //! are asked once, with a short timeout, so that unreachable ones do not block a restart. A leader that was not reached
-//! sends the match index with its first append ([`crate::network::matched`]). If no member knows more, as when all
+//! sends the match index with its first append ([`crate::replication::matched`]). If no member knows more, as when all
 //! restart together, an older copy passes this check; [`super::conflict`] detects any conflicting history that results.
 
 use std::time::Duration;
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
+use crate::network::introductions::{Answers, ask_all};
 use crate::network::message::Stage;
 use crate::network::peers::Peers;
-use crate::node::bootstrap::{Answers, ask_all};
-use crate::node::error::StartError;
+use crate::start_error::StartError;
 use crate::types::{LogId, Members, NodeId, Vote};
 
 /// How long a member has to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Describes a log that is shorter than the leader's match index for it.
-pub(super) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
+pub(crate) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
     format!("the leader, node {leader}, has seen its log up to index {seen}, but it ends at {end}")
 }
 
@@ -64,8 +64,8 @@ mod tests {
     use openraft::CommittedLeaderId;
 
     use super::*;
+    use crate::network::introductions::Answer;
     use crate::network::message::{Introduction, RequesterInfo};
-    use crate::node::bootstrap::Answer;
 
     fn returning(term: u64, index: u64) -> Returning {
         let last = Some(LogId::new(CommittedLeaderId::new(term, 2), index));

@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use super::divergence;
+use crate::apply::quarantine::Fault;
 use crate::host::blocking_io;
-use crate::integrity::quarantine::Fault;
 
 /// Records the divergence durably. Any peer can be the source, because only those that share the decision are reachable.
 pub(crate) async fn note(data_dir: PathBuf, index: u64) -> io::Result<Fault> {

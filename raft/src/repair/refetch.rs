@@ -10,18 +10,16 @@ use adapter::{Adapter, Location, OpenError, durable_file};
 use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
-use super::rebuild::is_corruption;
-use super::replacement::failed;
-use crate::host;
-use crate::integrity::fetch::{self, Wanted};
+use crate::enrollment::{EnrollmentKind, known_members};
 use crate::log_store::LogStore;
 use crate::network::peers::Peers;
-use crate::node::enrollment::EnrollmentKind;
-use crate::node::error::StartError;
-use crate::node::opening::{self, index_after};
-use crate::state_machine::files::Files;
-use crate::state_machine::{self, attempts};
-use crate::types::{LogId, NodeId};
+use crate::snapshot::attempts;
+use crate::snapshot::files::Files;
+use crate::snapshot::transfer::fetch::{self, Wanted};
+use crate::start_error::{StartError, failed};
+use crate::state_machine::rebuild::is_corruption;
+use crate::types::{LogId, NodeId, index_after};
+use crate::{host, state_machine};
 
 /// Opens the configured storage. A member sets aside one that is too corrupt to open, and starts with an
 /// empty one. Must be called on a runtime.
@@ -59,7 +57,7 @@ pub(crate) async fn snapshot(
     let own = files.newest().map(|(meta, _)| meta).unwrap_or_default();
     let purged = log.get_log_state().await.map_err(StartError::raft)?.last_purged_log_id;
     let base = own.last_log_id.max(purged);
-    let members = opening::known_members(log, base, &own.last_membership, how).await?;
+    let members = known_members(log, base, &own.last_membership, how).await?;
     let others = members.iter().filter(|(other, _)| **other != id);
     let others: Vec<_> = others.map(|(other, peer)| peers.at(*other, &peer.raft)).collect();
     if others.is_empty() {

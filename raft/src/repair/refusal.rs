@@ -11,10 +11,10 @@ use std::time::Duration;
 use adapter::durable_file;
 use tokio::time::timeout;
 
-use crate::health::alarms::Kind;
 use crate::health::leave_alarm;
 use crate::network::pool::Pool;
-use crate::node::error::StartError;
+use crate::report::alarms::Kind;
+use crate::start_error::StartError;
 
 const NOTE: &str = "refused";
 /// The time to deliver the alarm to the members. The node grants no vote this soon after hearing from a leader.

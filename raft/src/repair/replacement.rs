@@ -13,17 +13,17 @@ use adapter::durable_file;
 use conf::{ClusterConfig, Live};
 use tokio::time::{Instant, sleep};
 
-use crate::data_dir::identity::{EXTENT_FILE, Identity};
 use crate::discovery::roll::ResolvedSeeds;
 use crate::discovery::{self, NodeDiscovery};
+use crate::enrollment::{self, Enrollment};
 use crate::host::PeerListener;
+use crate::identity::{EXTENT_FILE, Identity};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};
 use crate::network::traffic::Traffic;
 use crate::network::{gate, path, wire};
-use crate::node::enrollment::{self, Enrollment};
-use crate::node::error::StartError;
+use crate::start_error::{StartError, failed};
 use crate::version;
 
 const FILE: &str = "replaces";
@@ -38,9 +38,9 @@ pub(crate) const MEMBER_FILES: [&str; 10] = [
     "entry",
     FILE,
     super::divergence::NOTE,
-    crate::integrity::provenance::MARKER,
+    crate::snapshot::provenance::MARKER,
     crate::integrity::bookmark::FILE,
-    crate::node::founding::FILE,
+    "founded",
 ];
 /// How long a seed has to complete the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -187,10 +187,6 @@ pub(crate) fn clear(data_dir: &Path) -> Result<(), StartError> {
     let empty = data_dir.join(format!("empty-{:08x}.tmp", rand::random::<u32>()));
     vacate(data_dir, &[], &empty)?;
     fs::remove_dir_all(empty).map_err(failed(data_dir))
-}
-
-pub(crate) fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
-    move |error| StartError::Config(format!("{}: {error}", data_dir.display()))
 }
 
 #[cfg(test)]

@@ -8,16 +8,18 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::divergence;
 use super::from_self::OwnFiles;
+use crate::apply::quarantine::Fault;
 use crate::election::leadership::STATUS_TIMEOUT;
-use crate::health::alarms::Kind;
 use crate::host::blocking_io;
 use crate::integrity::content::Participant;
-use crate::integrity::quarantine::Fault;
 use crate::integrity::witnesses::Standing;
 use crate::integrity::{Request, ask};
 use crate::membership::change::ChangeError;
-use crate::node::member::replica::Replica;
-use crate::state_machine::{SnapshotStore, attempts};
+use crate::replica::Replica;
+use crate::report::alarms::Kind;
+use crate::snapshot::attempts;
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::machine::Machine;
 use crate::types::NodeId;
 
 /// A fault this soon after a repair counts as a relapse. Each further one waits longer, to spare the peers.
@@ -31,6 +33,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 pub(crate) struct Repair {
     pub(crate) replica: Arc<Replica>,
+    pub(crate) machine: Arc<Machine>,
     pub(crate) keeper: SnapshotStore,
     pub(crate) participant: Arc<Participant>,
 }
@@ -106,7 +109,7 @@ impl Repair {
             while let Some(fault) = self.replica.quarantine.fault() {
                 let began = Instant::now();
                 if let Err(error) = self.attempt(&fault, &mut is_kept).await
-                    && !own.rebuild(&self.keeper.shared, &fault).await
+                    && !own.rebuild(&self.machine, &fault).await
                 {
                     tracing::warn!(%error, "the storage cannot be rebuilt yet");
                     failures = MAX_BACKOFF_STEPS.min(failures + 1);
@@ -134,13 +137,13 @@ impl Repair {
         let Replica { leadership, quarantine, config, .. } = &*self.replica;
         let data_dir = config.load().node.data_dir.clone();
         if fault.kind == Kind::Diverged && !*is_kept {
-            self.keeper.keep_evidence(&data_dir).await?;
+            self.machine.keep_evidence(&data_dir).await?;
             *is_kept = true;
         }
         let (mut sources, is_chosen) = quarantine.sources(leadership.others());
         sources.sort_by_key(|source| Some(*source) == leadership.leader());
         let peers: Vec<_> = sources.into_iter().filter_map(|source| leadership.peer(source)).collect();
-        if self.keeper.repair(fault, &peers, is_chosen).await? {
+        if self.machine.repair(fault, &peers, is_chosen).await? {
             blocking_io(move || divergence::forget(&data_dir)).await?;
         }
         Ok(())

@@ -25,20 +25,20 @@ use super::contact::QuorumCheck;
 use super::encoded::EncodedEntries;
 use super::follower::{AppendResult, ReplicationTarget, send_entries};
 use super::matched::{AppendRange, Matched};
-use super::peers::Peers;
 use super::pipeline::{Pipeline, Pipelining};
-use super::pool::CallError;
 use super::sending::Sending;
-use super::{path, snapshot, wire};
-use crate::TypeConfig;
 use crate::election::state::Elections;
-use crate::host;
 use crate::log_store::LogReader;
 use crate::log_store::durable::Durable;
+use crate::network::peers::Peers;
+use crate::network::pool::CallError;
+use crate::network::{path, wire};
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
+use crate::snapshot::{files, transfer};
 use crate::types::{LogId, NodeId, Peer, Vote};
+use crate::{TypeConfig, host};
 
 type RpcError = RPCError<NodeId, Peer, RaftError<NodeId>>;
 
@@ -190,9 +190,10 @@ impl RaftNetworkClient {
         // Only a leader sends snapshots, so the vote identifies this node.
         let logger = RaftLogger::new(vote.leader_id.node_id);
         let (at, began) = (snapshot.meta.last_log_id, Instant::now());
-        logger.snapshot_sending(at, self.follower.id, &snapshot.snapshot.path);
+        // The size is only informational; the sender detects a missing file.
+        logger.snapshot_sending(at, self.follower.id, files::usage(&snapshot.snapshot.path).bytes);
         let taking = self.follower.matched.taking(self.follower.id, vote, at.map_or(0, |at| at.index));
-        let sent = snapshot::send(&self.follower.pool, vote, snapshot).await;
+        let sent = transfer::send(&self.follower.pool, vote, snapshot).await;
         if let (Ok(answer), Some(at)) = (&sent, at)
             && answer.vote == vote
         {

@@ -12,11 +12,11 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use tokio::time::Instant;
 
-use super::pool::{CallError, Pool};
-use super::{path, wire};
 use crate::election::leadership::Leadership;
 use crate::election::majority;
 use crate::host::{Bug, has_bug};
+use crate::network::pool::{CallError, Pool};
+use crate::network::{path, wire};
 use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 

@@ -8,16 +8,16 @@ use openraft::error::Unreachable;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
-use super::body::Outgoing;
 use super::commits::Commits;
 use super::contact::QuorumCheck;
 use super::encoded::EncodedEntries;
 use super::matched::{AppendRange, Matched};
-use super::pool::{CallError, Pool};
-use super::{path, wire};
 use crate::TypeConfig;
 use crate::host::{Bug, has_bug};
 use crate::log_store::durable::Durable;
+use crate::network::body::Outgoing;
+use crate::network::pool::{CallError, Pool};
+use crate::network::{path, wire};
 use crate::read::lease::Lease;
 use crate::types::{Entry, NodeId};
 

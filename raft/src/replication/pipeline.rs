@@ -25,11 +25,11 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::encoded::EncodedEntries;
 use super::follower::{APPEND_TIMEOUT, ReplicationTarget};
-use super::frames;
-use super::pool::MAX_HEAD_BYTES;
 use crate::TypeConfig;
 use crate::host::{Bug, has_bug};
 use crate::log_store::LogReader;
+use crate::network::frames;
+use crate::network::pool::MAX_HEAD_BYTES;
 use crate::types::{Entry, LogId, NodeId, Vote};
 
 /// The maximum size of one append's entries.

@@ -20,7 +20,6 @@
 //! | `follower_lagging`, `follower_caught_up` | warn, info | as the leader sees it; `log.lagging_entries` | `follower`, `lag` |
 //! | `storage_failed`, `storage_ok` | warn, info | the storage's health changed | `detail` |
 
-use std::path::Path;
 use std::time::Duration;
 
 use openraft::raft::{VoteRequest, VoteResponse};
@@ -88,10 +87,8 @@ impl RaftLogger {
     }
 
     /// A follower needs a snapshot because the entries that it lacks are purged.
-    pub(crate) fn snapshot_sending(self, at: Option<LogId>, to: NodeId, file: &Path) {
+    pub(crate) fn snapshot_sending(self, at: Option<LogId>, to: NodeId, bytes: u64) {
         let (term, index) = place(at);
-        // The size is only informational; the sender detects a missing file.
-        let bytes = crate::state_machine::files::usage(file).bytes;
         tell!(info, "snapshot_sending", self.node, term, index, "a snapshot is being sent", to, bytes);
     }
 

@@ -7,7 +7,7 @@ use adapter::Health;
 use conf::ClusterConfig;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::health::Alarm;
+use super::alarms::Alarm;
 use crate::types::NodeId;
 use crate::version;
 
@@ -138,7 +138,7 @@ pub struct NodeStatus {
     #[serde(default, rename = "busy_ms")]
     pub busy: Busy,
     /// The faults that it has found in itself. Between nodes they travel as [`Busy`] does.
-    #[serde(default, with = "crate::health::alarms::in_json_only")]
+    #[serde(default, with = "crate::report::alarms::in_json_only")]
     pub alarms: Vec<Alarm>,
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::error::ShorterLog;
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
 use crate::integrity;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
@@ -14,36 +14,16 @@ use crate::network::message::{
 };
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::state_machine::StoreSnapshotError;
-use crate::state_machine::incoming_files::IncomingFiles;
+use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
-use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
-
-/// This node has lost acknowledged log entries, and has stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node lacks log entries that it has acknowledged: it has stopped")]
-pub(crate) struct ShorterLog;
-
-/// This node has committed different entries than the leader, and has stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node has committed different entries than the leader: it has stopped")]
-pub(crate) struct OtherHistory;
+use crate::types::{LogId, NodeId, Peer, Vote};
 
 /// The node operations that are available to peers.
-pub(crate) trait Inbound: Send + Sync + 'static {
-    fn raft(&self) -> &Raft;
-    /// The current vote, read without a round trip to openraft's core.
-    fn vote(&self) -> Vote;
+pub(crate) trait Inbound: Recipient {
     /// The log's durable index.
     fn durable(&self) -> &Durable;
     /// Fails and stops the node if its log ends before the match index that the leader reports.
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog>;
-    /// Fails and stops the node if any of the leader's `entries` conflicts with a locally committed entry.
-    fn check_history(
-        &self,
-        leader: Vote,
-        entries: &mut dyn Iterator<Item = LogId>,
-    ) -> Result<(), OtherHistory>;
     /// Evidence of this node's history, for a peer that has committed up to `index`.
     fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>>;
     /// The running hashes of the log after these entries, where they are known.
@@ -84,18 +64,8 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
     /// The leader's view of the members, if this node leads.
     fn view(&self) -> Option<View>;
-    fn alarms(&self) -> &Alarms;
     /// Caps the leader's commit index at what may be queued for the storage now.
     fn may_apply(&self, committed: Option<LogId>) -> Option<LogId>;
     /// An append was accepted, and the log holds this committed entry.
     fn holds_committed(&self, entry: LogId);
-    /// Creates a file to receive a snapshot into.
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
-    /// Where the files of a checkpoint are received, if the storage can use any.
-    fn incoming_files(&self) -> Option<IncomingFiles>;
-    /// Verifies and stores a received snapshot before it is installed.
-    fn keep_snapshot(
-        &self,
-        file: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>>;
 }

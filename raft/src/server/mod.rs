@@ -6,8 +6,6 @@
 //! | [`inbound`] | the interface to the node |
 //! | [`rpc`] | handlers for replication, election and read index RPCs |
 //! | [`frames`] | serves those RPCs on an upgraded connection |
-//! | [`receive`] | receives snapshots |
-//! | [`spool`] | writes them to disk |
 //!
 //! | Path | Response |
 //! |---|---|
@@ -38,9 +36,7 @@
 
 mod frames;
 pub(crate) mod inbound;
-mod receive;
 mod rpc;
-mod spool;
 #[cfg(test)]
 mod tests;
 
@@ -59,22 +55,21 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::Stream;
 
 use self::inbound::Inbound;
-use self::receive::{ReceiveError, Receiving};
 use crate::election::state::Elections;
 use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
-use crate::network::credentials::Credentials;
+use crate::network::credentials::{Credentials, FENCED};
 use crate::network::frames::{PROTOCOL, RpcKind};
 use crate::network::gate::{self, Caller};
 use crate::network::message::Introduction;
 use crate::network::pool::{BodyError, read_body};
 use crate::network::wire::{self, Malformed};
 use crate::network::{MAX_IDLE_AGE, path};
+use crate::snapshot::transfer::receive::{ReceiveError, Receiving};
 use crate::time::remote_clock::Reading;
 use crate::types::Peer;
 use crate::voiding::Voiding;
-use crate::voiding::ledger::FENCED;
 
 /// The timeout for receiving a request's header, which is also the idle timeout.
 const HEADER_TIMEOUT: Duration = MAX_IDLE_AGE.saturating_mul(2);
@@ -134,7 +129,7 @@ impl Server {
         let serve = |stream, caller| Arc::clone(&self).serve(stream, caller);
         tokio::select! {
             () = gate::run(self.credentials.clone(), listener, serve) => {}
-            never = self.receiving.forget(&self.node) => match never {},
+            never = self.receiving.forget(|| self.node.get().map(|node| &**node as _)) => match never {},
         }
     }
 
@@ -185,7 +180,7 @@ impl Server {
         if request.method() != Method::POST {
             return Err(Failure(StatusCode::METHOD_NOT_ALLOWED, "only POST is served".to_owned()));
         }
-        if self.credentials.ledger.fences(caller.node, request.uri().path()) {
+        if self.credentials.fences(caller.node, request.uri().path()) {
             return Err(fenced());
         }
         let voiding_at = |path: &str| self.voiding.get().filter(|_| request.uri().path() == path);
@@ -219,7 +214,7 @@ impl Server {
                 let received = tokio::select! {
                     biased;
                     () = self.credentials.ledger.until_fenced(sender) => return Err(fenced()),
-                    received = self.receiving.receive(sender, node, body) => received,
+                    received = self.receiving.receive(sender, Arc::clone(node) as _, body) => received,
                 };
                 let (answer, is_led) = received.inspect_err(|error| error.report(&**node))?;
                 if is_led {

@@ -9,12 +9,12 @@ use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
 use super::{Failure, Server, fenced, starting, stopping};
-use crate::health::alarms::Kind;
 use crate::network::frames::RpcKind;
 use crate::network::gate::Caller;
-use crate::network::matched::AppendRange;
 use crate::network::message::{self, PreVote};
 use crate::network::wire;
+use crate::replication::matched::AppendRange;
+use crate::report::alarms::Kind;
 use crate::report::logger::RaftLogger;
 use crate::types::NodeId;
 

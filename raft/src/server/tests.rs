@@ -25,9 +25,10 @@ use crate::network::message::{
 };
 use crate::network::pool::{CallError, Pool};
 use crate::network::proxies::Proxies;
-use crate::network::snapshot;
 use crate::network::traffic::Traffic;
-use crate::state_machine::StoreSnapshotError;
+use crate::snapshot::store::StoreSnapshotError;
+use crate::snapshot::transfer;
+use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
@@ -42,24 +43,42 @@ struct StubNode {
     vote: Vote,
 }
 
-impl Inbound for StubNode {
+impl Recipient for StubNode {
     fn raft(&self) -> &Raft {
         unimplemented!()
     }
     fn vote(&self) -> Vote {
         self.vote
     }
-    fn durable(&self) -> &Durable {
-        unimplemented!()
-    }
-    fn check_log(&self, _: Vote, _: u64) -> Result<(), inbound::ShorterLog> {
-        Ok(())
-    }
     fn check_history(
         &self,
         _: Vote,
         _: &mut dyn Iterator<Item = crate::types::LogId>,
-    ) -> Result<(), inbound::OtherHistory> {
+    ) -> Result<(), crate::error::OtherHistory> {
+        Ok(())
+    }
+    fn alarms(&self) -> &crate::report::alarms::Alarms {
+        unimplemented!()
+    }
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
+        unimplemented!()
+    }
+    fn incoming_files(&self) -> Option<crate::snapshot::incoming_files::IncomingFiles> {
+        None
+    }
+    fn keep_snapshot(
+        &self,
+        _: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
+        unimplemented!()
+    }
+}
+
+impl Inbound for StubNode {
+    fn durable(&self) -> &Durable {
+        unimplemented!()
+    }
+    fn check_log(&self, _: Vote, _: u64) -> Result<(), crate::error::ShorterLog> {
         Ok(())
     }
     fn witness(&self, _: u64) -> Boxed<'_, Option<crate::network::message::Witness>> {
@@ -125,25 +144,10 @@ impl Inbound for StubNode {
     fn view(&self) -> Option<View> {
         None
     }
-    fn alarms(&self) -> &crate::health::alarms::Alarms {
-        unimplemented!()
-    }
     fn may_apply(&self, _: Option<crate::types::LogId>) -> Option<crate::types::LogId> {
         unimplemented!()
     }
     fn holds_committed(&self, _: crate::types::LogId) {
-        unimplemented!()
-    }
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
-        unimplemented!()
-    }
-    fn incoming_files(&self) -> Option<crate::state_machine::incoming_files::IncomingFiles> {
-        None
-    }
-    fn keep_snapshot(
-        &self,
-        _: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
         unimplemented!()
     }
 }
@@ -185,7 +189,7 @@ async fn a_refused_snapshot_does_not_count_as_a_heartbeat() {
     let last_log_id = Some(LogId::new(CommittedLeaderId::new(4, 2), 9));
     let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
     let snapshot = Snapshot { meta, snapshot: Box::new(SnapshotFile { path, temporary: false }) };
-    let answer = snapshot::send(&pool(of(2, "c"), 1, address), Vote::new_committed(4, 2), snapshot).await;
+    let answer = transfer::send(&pool(of(2, "c"), 1, address), Vote::new_committed(4, 2), snapshot).await;
     assert_eq!(answer.unwrap().vote, Vote::new_committed(5, 3));
     assert!(!elections.has_leader());
 }

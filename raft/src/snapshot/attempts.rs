@@ -19,7 +19,7 @@ pub(crate) fn pause(failures: u32, took: Duration) -> Duration {
 
 /// Connects the snapshot builder with clients that wait for a snapshot.
 #[derive(Debug, Default)]
-pub(super) struct Attempts {
+pub(crate) struct Attempts {
     failed: watch::Sender<()>,
     hurried: Notify,
     /// Changes whenever a snapshot was made, also at an unchanged position.

@@ -11,15 +11,15 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::files::{self, Meta};
-use super::machine::Machine;
 use super::reserve::{Reserve, ReserveCheckingWriter};
-use super::{SnapshotStore, attempts, checkpoints};
-use crate::TypeConfig;
-use crate::health::alarms::Kind;
-use crate::host;
+use super::shared::Snapshots;
+use super::store::SnapshotStore;
+use super::{attempts, checkpoints};
+use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::report::alarms::Kind;
 use crate::types::{SnapshotFile, StorageError};
+use crate::{TypeConfig, host};
 
 const BUFFER: usize = 1024 * 1024;
 /// The pause before a snapshot is tried again.
@@ -27,7 +27,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// Builds one snapshot, in a task of its own.
 pub struct SnapshotBuilder {
-    pub(super) shared: Arc<Machine>,
+    pub(crate) shared: Arc<Snapshots>,
 }
 
 /// Why a snapshot could not be built.
@@ -180,7 +180,7 @@ impl SnapshotStore {
     }
 }
 
-impl Machine {
+impl Snapshots {
     /// Creates an unpublished checkpoint of what the storage has flushed. Blocking.
     pub(super) fn link_files(&self) -> Result<(AppliedMetadata, SnapshotFile), adapter::StorageError> {
         let directory = self.files.unfinished_checkpoint();
@@ -223,7 +223,7 @@ impl Drop for Making {
 }
 
 /// Sets the gauge for the time at which the newest snapshot was built or received.
-pub(super) fn record_snapshot_time(at: Duration) {
+pub(crate) fn record_snapshot_time(at: Duration) {
     metrics::gauge!("raft_proxy_snapshot_time_seconds").set(at.as_secs_f64());
 }
 
@@ -235,7 +235,7 @@ pub(crate) fn note_saved(activity: &Activity, changes: u64) {
 
 /// Takes a point-in-time view of the storage, releases the apply lock, and writes the snapshot.
 fn write(
-    shared: &Machine,
+    shared: &Snapshots,
     turn: OwnedMutexGuard<()>,
     durable: u64,
     epoch: u64,
@@ -265,7 +265,7 @@ fn write(
 /// That file may be a later snapshot which was received and is not installed yet. openraft uses only the position, and
 /// would skip the installation if it were given the later one.
 fn publish(
-    shared: &Machine,
+    shared: &Snapshots,
     mark: &AppliedMetadata,
     file: SnapshotFile,
     changes: u64,

@@ -11,9 +11,9 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use adapter::{StorageError, durable_file, open_checkpoint};
 use bytes::{Buf, Bytes};
 
-use super::applied_metadata::AppliedMetadata;
 use super::files;
-use super::machine::Machine;
+use super::shared::Snapshots;
+use crate::applied_metadata::AppliedMetadata;
 use crate::types::SnapshotFile;
 
 /// The file in a checkpoint that names its cluster.
@@ -39,7 +39,7 @@ pub(crate) fn format(checkpoint: &Path) -> Option<String> {
 }
 
 /// Durably records the cluster and the format in a new checkpoint.
-pub(super) fn label(checkpoint: &Path, shared: &Machine) -> io::Result<()> {
+pub(super) fn label(checkpoint: &Path, shared: &Snapshots) -> io::Result<()> {
     if let Some(format) = shared.adapter.checkpoint_format() {
         durable_file::write(&checkpoint.join(FORMAT), format.as_bytes())?;
     }

@@ -20,8 +20,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use openraft::SnapshotMeta;
 
-use super::applied_metadata::AppliedMetadata;
-use crate::integrity::provenance::{Provenance, Receipt};
+use super::provenance::{Provenance, Receipt};
+use crate::applied_metadata::AppliedMetadata;
 use crate::types::{NodeId, Peer, SnapshotFile};
 use adapter::durable_file;
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use adapter::durable_file;
 
 use super::files;
-use crate::network::snapshot::protocol::OfferedFile;
+use super::transfer::protocol::OfferedFile;
 use crate::network::wire;
 use crate::types::{NodeId, SnapshotFile};
 

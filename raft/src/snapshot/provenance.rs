@@ -1,4 +1,4 @@
-//! Whether this node's content is an unconfirmed copy of a peer's, which is no [witness](super::witnesses).
+//! Whether this node's content is an unconfirmed copy of a peer's, which is no [witness](crate::integrity::witnesses).
 //!
 //! The marker is an empty file in the data directory. It is durable before a peer's snapshot becomes this node's, so
 //! it holds whichever way that snapshot reaches the storage. It names no source, so copies of copies need no rule.

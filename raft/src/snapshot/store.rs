@@ -12,12 +12,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use adapter::snapshot::survey;
 use tokio::sync::watch;
 
-use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::incoming_files::IncomingFiles;
-use super::machine::Machine;
+use super::provenance::Receipt;
+use super::shared::Snapshots;
 use super::{files, stream};
+use crate::applied_metadata::{AppliedMetadata, MarkError};
 use crate::host;
-use crate::integrity::provenance::Receipt;
 use crate::types::SnapshotFile;
 
 /// Why a received snapshot cannot be stored.
@@ -62,14 +62,9 @@ pub(crate) struct Footprint {
 }
 
 /// A handle for storing, reading and verifying this node's snapshots.
+#[derive(Clone)]
 pub(crate) struct SnapshotStore {
-    pub(crate) shared: Arc<Machine>,
-}
-
-impl Clone for SnapshotStore {
-    fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared) }
-    }
+    pub(crate) shared: Arc<Snapshots>,
 }
 
 impl SnapshotStore {

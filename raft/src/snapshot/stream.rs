@@ -24,7 +24,7 @@ pub(crate) fn open(path: &Path, cluster_id: &[u8]) -> Result<Box<dyn Read + Send
 }
 
 /// Only rejects a snapshot from another cluster.
-pub(super) fn check(path: &Path, cluster_id: &[u8]) -> Result<(), StorageError> {
+pub(crate) fn check(path: &Path, cluster_id: &[u8]) -> Result<(), StorageError> {
     if path.is_file() {
         return open(path, cluster_id).map(drop);
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use adapter::snapshot::survey;
 use adapter::{StorageError, open_checkpoint};
 
-use super::snapshot_store::SnapshotStore;
+use super::store::SnapshotStore;
 use super::{checkpoints, files, stream};
 
 /// A reader that reports the size of each read to a callback.

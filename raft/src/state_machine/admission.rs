@@ -2,8 +2,8 @@
 
 use adapter::{Batch, Reply};
 
-use super::applied_metadata::MarkError;
-use crate::apply::committed::Committed;
+use crate::applied_metadata::MarkError;
+use crate::committed::Committed;
 use crate::dedup::{Outstanding, Part, Table, Ticket, decode_label};
 
 /// The groups of one batch, each with whether it is applied. A batch without tickets has none.

@@ -14,7 +14,7 @@
 use adapter::batch::{Assembly, BatchKind};
 use adapter::{Adapter, Batch, Speculating};
 
-use super::applied_metadata::{AppliedMetadata, MarkError, Upload};
+use crate::applied_metadata::{AppliedMetadata, MarkError, Upload};
 use crate::log_store::LogReader;
 use crate::types::{Entry, LogId, StorageError};
 use openraft::{EntryPayload, RaftLogReader as _};

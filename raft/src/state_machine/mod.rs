@@ -1,50 +1,30 @@
-//! Applies committed entries to an [`Adapter`], and builds and installs its snapshots.
+//! Applies committed entries to an [`Adapter`], and installs snapshots.
 //!
 //! A *run* is a group of consecutive entries that the adapter applies in one call.
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`applied_metadata`] | the applied log ID and membership, stored with the data |
-//! | [`machine`] | state shared with snapshot builders and the rebuilder |
+//! | [`machine`] | state shared with the rebuilds |
 //! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | drops duplicate groups from a batch |
 //! | [`digests`] | recent values of the running digest |
-//! | [`history`] | the running hash of all entries |
 //! | [`chunk_assembler`] | reassembles chunked writes |
-//! | [`files`] | the snapshots directory |
-//! | [`builder`] | builds a snapshot while writes continue |
-//! | [`attempts`] | retries of failed snapshot work |
-//! | [`reserve`] | disk space that snapshots leave free for the log |
-//! | [`checkpoints`] | snapshots that share the engine's files, and their streams |
-//! | [`incoming_files`] | the files of a peer's checkpoint while they arrive |
-//! | [`snapshot_store`] | stores a received snapshot before it is installed |
 //! | [`replay`] | applies archived entries outside any cluster |
-//! | [`verify`] | checks the snapshot and the storage for corruption |
-//! | [`stream`] | opens a snapshot and checks its cluster ID |
+//! | [`rebuild`] | rebuilds the storage from the newest snapshot and the log |
 //!
 //! The adapter stores the applied position atomically with the effects, so the two cannot disagree after a crash. A run
-//! waits while the disk is full, and corruption starts a [quarantine](crate::integrity::quarantine). Any other failure
-//! to apply is fatal to the node. [`crate::repair`] rebuilds a storage that is quarantined or has lost data.
+//! waits while the disk is full, and corruption starts a [quarantine](crate::apply::quarantine). Any other failure
+//! to apply is fatal to the node. [`crate::repair`] rebuilds a storage that is quarantined.
 
 mod admission;
-mod applied_metadata;
-pub(crate) mod attempts;
-mod builder;
-pub(crate) mod checkpoints;
-pub(crate) mod chunk_assembler;
+mod chunk_assembler;
 mod digests;
-pub(crate) mod files;
-pub(crate) mod history;
-pub(crate) mod incoming_files;
 pub(crate) mod machine;
-pub(crate) mod prepared;
-pub(crate) mod replay;
-pub(crate) mod reserve;
+mod prepared;
+pub(crate) mod rebuild;
+pub mod replay;
 mod run;
-mod snapshot_store;
-pub(crate) mod stream;
-mod verify;
 
 #[cfg(test)]
 mod tests;
@@ -61,36 +41,32 @@ use openraft::{AnyError, EntryPayload, OptionalSend, Snapshot, SnapshotMeta, Sto
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::integrity::effects::EffectLog;
-
-pub(crate) use self::applied_metadata::AppliedMetadata;
-pub use self::applied_metadata::MarkError;
 use self::chunk_assembler::ChunkAssembler;
 use self::digests::DIGEST_INTERVAL;
-use self::files::Files;
-use self::history::History;
+pub(crate) use self::digests::Digests;
 use self::machine::Machine;
-pub use self::machine::Progress;
-use crate::integrity::quarantine::Quarantine;
-
-use crate::TypeConfig;
+use self::rebuild::Rebuilder;
+use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::apply::Progress;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
-use crate::apply::checkpoint::Checkpointer;
+use crate::apply::quarantine::Quarantine;
+use crate::apply::read_view::ReadViews;
 use crate::backup::Source;
-use crate::health::alarms::{Alarms, Kind};
+use crate::history::History;
 use crate::host::{Bug, has_bug};
+use crate::integrity::effects::EffectLog;
 use crate::log_store::LogReader;
 use crate::read::watermark::Watermark;
+use crate::report::alarms::{Alarms, Kind};
 use crate::report::logger::RaftLogger;
+use crate::snapshot::builder::{self, SnapshotBuilder};
+use crate::snapshot::files::{self, Files};
+use crate::snapshot::shared::Snapshots;
+use crate::snapshot::store::SnapshotStore;
+use crate::snapshot::{attempts, checkpoints, stream};
 use crate::types::{Entry, LogId, NodeId, Peer, Replies, SnapshotFile, StorageError, StoredMembership};
-use crate::version;
-
-pub use self::builder::SnapshotBuilder;
-pub(crate) use self::builder::note_saved;
-pub(crate) use self::digests::Digests;
-pub(crate) use self::snapshot_store::{Footprint, SnapshotStore, StoreSnapshotError, verified_mark};
-pub use crate::repair::rebuild::Rebuilder;
+use crate::{TypeConfig, version};
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
@@ -166,32 +142,44 @@ impl KiwiStateMachine {
         let (turn, cluster_id) = (Arc::default(), Bytes::copy_from_slice(cluster_id.as_bytes()));
         let alarms = Arc::<Alarms>::default();
         let quarantine = Arc::new(Quarantine::new(Arc::clone(&alarms)));
-        let checkpointer = Checkpointer::new(Arc::clone(&adapter), Arc::clone(&turn));
-        let checkpointer = Arc::new(checkpointer.guarded_by(Arc::clone(&quarantine)));
+        let read_views = ReadViews::new(Arc::clone(&adapter), Arc::clone(&turn));
+        let read_views = Arc::new(read_views.guarded_by(Arc::clone(&quarantine)));
         let history = Arc::<History>::default();
         history.note(applied.position.index, mark.history.as_slice());
         let awaited = Arc::<Awaited>::default();
         awaited.outstanding.reached(applied.position.index, mark.version);
         let backup_source = Source {
             cluster_id: cluster_id.clone(),
-            checkpointer: Arc::clone(&checkpointer),
+            read_views: Arc::clone(&read_views),
             log: log.clone(),
             history: Arc::clone(&history),
             progress: progress.subscribe(),
             guard: Arc::default(),
         };
+        let logger = RaftLogger::new(log.node_id());
+        let snapshots = Arc::new(Snapshots {
+            adapter: Arc::clone(&adapter),
+            turn: Arc::clone(&turn),
+            files,
+            can_checkpoint,
+            log: log.clone(),
+            logger,
+            taken: Arc::default(),
+            cluster_id,
+            progress: progress.clone(),
+            quarantine: Arc::clone(&quarantine),
+            alarms: Arc::clone(&alarms),
+            attempts: attempts::Attempts::default(),
+        });
         Ok(Self {
             shared: Arc::new(Machine {
                 adapter,
                 turn,
-                checkpointer,
-                files,
-                can_checkpoint,
-                logger: RaftLogger::new(log.node_id()),
+                read_views,
+                snapshots,
+                logger,
                 log,
                 restored: AtomicU64::new(0),
-                taken: Arc::default(),
-                cluster_id,
                 progress,
                 digests: Arc::default(),
                 history,
@@ -202,7 +190,6 @@ impl KiwiStateMachine {
                 alarms,
                 quarantine,
                 effects: Arc::default(),
-                attempts: attempts::Attempts::default(),
                 guard: Arc::clone(&backup_source.guard),
             }),
             mark,
@@ -250,9 +237,14 @@ impl KiwiStateMachine {
         Rebuilder { shared: Arc::clone(&self.shared) }
     }
 
+    /// The state that a repair needs to replace the storage.
+    pub(crate) fn machine(&self) -> Arc<Machine> {
+        Arc::clone(&self.shared)
+    }
+
     /// The handle that stores received snapshots.
     pub(crate) fn keeper(&self) -> SnapshotStore {
-        SnapshotStore { shared: Arc::clone(&self.shared) }
+        SnapshotStore { shared: Arc::clone(&self.shared.snapshots) }
     }
 
     /// The recent running digests of scripts.
@@ -276,15 +268,16 @@ impl KiwiStateMachine {
     }
 
     /// The handle that takes snapshots between runs.
-    pub(crate) fn checkpointer(&self) -> Arc<Checkpointer> {
-        Arc::clone(&self.shared.checkpointer)
+    pub(crate) fn read_views(&self) -> Arc<ReadViews> {
+        Arc::clone(&self.shared.read_views)
     }
 
     /// Installs the snapshot at `path`. A failure leaves the old content, so a full disk is waited out.
     async fn install(&self, path: &Path) -> Result<Applied, adapter::StorageError> {
-        let Machine { adapter, cluster_id, .. } = &*self.shared;
+        let Snapshots { adapter, cluster_id, .. } = &*self.shared.snapshots;
         let is_own_format = self
             .shared
+            .snapshots
             .checkpoint_format()
             .is_some_and(|own| checkpoints::format(path).as_deref() == Some(own));
         let mut failures = 0;
@@ -354,8 +347,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             }
             run_bytes += more;
             let index = entry.log_id.index;
-            let ends_run =
-                index.is_multiple_of(DIGEST_INTERVAL) || self.shared.checkpointer.is_awaited(index);
+            let ends_run = index.is_multiple_of(DIGEST_INTERVAL) || self.shared.read_views.is_awaited(index);
             run.push(entry);
             if ends_run {
                 self.apply_run(std::mem::take(&mut run), &mut replies).await?;
@@ -367,11 +359,11 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder { shared: Arc::clone(&self.shared) }
+        SnapshotBuilder { shared: Arc::clone(&self.shared.snapshots) }
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, StorageError> {
-        let incoming = self.shared.files.incoming();
+        let incoming = self.shared.snapshots.files.incoming();
         let incoming =
             incoming.map_err(|error| StorageIOError::write_snapshot(None, AnyError::new(&error)))?;
         Ok(Box::new(incoming))
@@ -388,7 +380,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let turn = Arc::clone(&self.shared.turn);
         let _turn = turn.lock().await;
         let began = Instant::now();
-        let checked = stream::check(&snapshot.path, &self.shared.cluster_id);
+        let checked = stream::check(&snapshot.path, &self.shared.snapshots.cluster_id);
         checked.map_err(|error| failed(AnyError::new(&error)))?;
         let synced = std::fs::File::open(&snapshot.path).and_then(|file| file.sync_all());
         synced.map_err(|error| failed(AnyError::new(&error)))?;
@@ -406,7 +398,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             return Err(failed(AnyError::error(error)));
         }
         // Derive the metadata from the stream, not from the sender, so that it is identical on all nodes.
-        let published = self.shared.files.publish(&files::meta(&mark), *snapshot);
+        let published = self.shared.snapshots.files.publish(&files::meta(&mark), *snapshot);
         published.map_err(|error| failed(AnyError::new(&error)))?;
         metrics::histogram!("raft_proxy_snapshot_install_duration_seconds").record(began.elapsed());
         let activity = self.shared.adapter.listeners().activity();
@@ -421,7 +413,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let index = applied.map_or(0, |applied| applied.index);
         self.shared.history.note(index, self.mark.history.as_slice());
         self.shared.awaited.outstanding.reached(index, self.mark.version);
-        self.shared.checkpointer.reached(index);
+        self.shared.read_views.reached(index);
         self.shared.log.reached_version(self.mark.version);
         self.shared.log.applied(index, &self.mark.membership);
         self.shared.progress.send_modify(|progress| {
@@ -432,7 +424,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
-        let newest = self.shared.files.newest();
+        let newest = self.shared.snapshots.files.newest();
         Ok(newest.map(|(meta, snapshot)| Snapshot { meta, snapshot: Box::new(snapshot) }))
     }
 }

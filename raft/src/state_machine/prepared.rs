@@ -4,11 +4,11 @@ use adapter::{Batch, Run, StorageError};
 use openraft::EntryPayload;
 
 use super::admission::Admission;
-use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::chunk_assembler::ChunkAssembler;
-use super::history;
+use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::history;
 use crate::types::{Entry, LogId, StoredMembership};
-use crate::voiding::decision::Void;
+use crate::voided::decision::Void;
 
 /// Takes the place of a voided command. No release may define it: it must fail without any effect.
 const VOIDED: &[&[u8]] = &[b"(voided by an operator)"];

@@ -13,12 +13,13 @@ use adapter::snapshot::{Header, SnapshotWriter};
 use adapter::{Applied, Batch};
 use openraft::RaftLogReader;
 
+use super::chunk_assembler::ChunkAssembler;
+use super::machine::Machine;
+use super::prepared::Prepared;
+use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::apply::quarantine::Fault;
 use crate::failure;
-use crate::integrity::quarantine::Fault;
-use crate::state_machine::chunk_assembler::ChunkAssembler;
-use crate::state_machine::machine::Machine;
-use crate::state_machine::prepared::Prepared;
-use crate::state_machine::{AppliedMetadata, MarkError, stream};
+use crate::snapshot::stream;
 use crate::types::{LogId, StorageError};
 
 /// The pause after a failure.
@@ -40,7 +41,7 @@ pub(crate) enum RebuildError {
 }
 
 /// Whether the storage, or the snapshot that it is restored from, is corrupt.
-pub(super) fn is_corruption(error: &adapter::StorageError) -> bool {
+pub(crate) fn is_corruption(error: &adapter::StorageError) -> bool {
     matches!(
         error,
         adapter::StorageError::Corrupt(_) | adapter::StorageError::Malformed { what: "snapshot", .. }
@@ -117,14 +118,14 @@ pub(crate) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), Rebuil
 }
 
 /// A rebuild in progress, which replays the log on top of the newest snapshot.
-pub(super) struct Replay<'m> {
+pub(crate) struct Replay<'m> {
     shared: &'m Machine,
     mark: AppliedMetadata,
     pieces: ChunkAssembler,
 }
 
 impl<'m> Replay<'m> {
-    pub(super) async fn begin(shared: &'m Machine) -> Result<Self, RebuildError> {
+    pub(crate) async fn begin(shared: &'m Machine) -> Result<Self, RebuildError> {
         shared.digests.forget();
         let mark = loop {
             match install(shared).await {
@@ -139,12 +140,12 @@ impl<'m> Replay<'m> {
         Ok(Self { shared, mark, pieces: ChunkAssembler::default() })
     }
 
-    pub(super) fn applied(&self) -> Option<LogId> {
+    pub(crate) fn applied(&self) -> Option<LogId> {
         self.mark.applied
     }
 
     /// Applies the log up to `goal`. A snapshot that arrives meanwhile may take the storage further.
-    pub(super) async fn advance_to(&mut self, goal: Option<LogId>) -> Result<(), RebuildError> {
+    pub(crate) async fn advance_to(&mut self, goal: Option<LogId>) -> Result<(), RebuildError> {
         let (shared, mut log) = (self.shared, self.shared.log.clone());
         while self.applied() < goal {
             let next = self.applied().map_or(0, |applied| applied.index + 1);
@@ -175,7 +176,7 @@ impl<'m> Replay<'m> {
     }
 
     /// Puts the storage back into service. The caller must hold the apply lock.
-    pub(super) fn finish(self) {
+    pub(crate) fn finish(self) {
         let (adapter, index) = (&self.shared.adapter, self.applied().map_or(0, |applied| applied.index));
         self.shared.effects.forget_upto(u64::MAX);
         adapter.set_rebuilding(false);
@@ -187,10 +188,10 @@ impl<'m> Replay<'m> {
 
 /// Resets the storage to the newest snapshot, or empties it if there is none.
 async fn install(shared: &Machine) -> Result<AppliedMetadata, RebuildError> {
-    let installed: Applied = match shared.files.newest() {
+    let installed: Applied = match shared.snapshots.files.newest() {
         Some((meta, file)) => {
             shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
-            shared.adapter.install(stream::open(&file.path, &shared.cluster_id)?).await?
+            shared.adapter.install(stream::open(&file.path, &shared.snapshots.cluster_id)?).await?
         }
         None => {
             let (nothing, _) = SnapshotWriter::new(Vec::new(), &Header::default())?.finish()?;

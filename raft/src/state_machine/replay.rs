@@ -7,13 +7,13 @@ use adapter::{Adapter, Batch, StorageError};
 use bytes::Bytes;
 use openraft::EntryPayload;
 
-use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
+use crate::applied_metadata::{AppliedMetadata, MarkError};
 use crate::apply::parts;
 use crate::backup::Point;
 use crate::types::Entry;
-use crate::voiding::decision::Void;
+use crate::voided::decision::Void;
 
 /// Why entries cannot be replayed.
 #[derive(Debug, thiserror::Error)]

@@ -10,10 +10,9 @@ use tokio::time::Instant;
 use super::KiwiStateMachine;
 use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
+use super::rebuild::{self, RebuildError};
 use crate::apply::parts::AppliedRun;
-use crate::node::opening::index_after;
-use crate::repair::rebuild::{self, RebuildError};
-use crate::types::{Entry, LogId, Replies, StorageError};
+use crate::types::{Entry, LogId, Replies, StorageError, index_after};
 
 /// The outcome of executing a run.
 enum Executed {
@@ -168,7 +167,7 @@ impl KiwiStateMachine {
     }
 
     fn publish_progress(&self, last: LogId) {
-        self.shared.checkpointer.reached(last.index);
+        self.shared.read_views.reached(last.index);
         self.shared.log.reached_version(self.mark.version);
         self.shared.log.applied(last.index, &self.mark.membership);
         self.shared.progress.send_modify(|progress| progress.applied = Some(last));

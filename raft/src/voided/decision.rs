@@ -11,7 +11,6 @@ use crate::types::NodeId;
 
 /// The decision that a logged command has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Void {
     /// The index of its entry.
     pub index: u64,
@@ -45,12 +44,12 @@ impl fmt::Display for Void {
 /// What an operator wants voided: `INDEX:NUMBER`, `INDEX:all`, or `INDEX` for the command that the alarm names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoidTarget {
-    pub(super) index: u64,
-    pub(super) selection: Selection,
+    pub(crate) index: u64,
+    pub(crate) selection: Selection,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Selection {
+pub(crate) enum Selection {
     Suspect,
     Command(NonZeroU32),
     All,
@@ -71,7 +70,6 @@ impl FromStr for VoidTarget {
 
 /// The result of voiding a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Voided {
     /// The decision.
     pub void: Void,

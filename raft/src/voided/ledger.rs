@@ -15,55 +15,35 @@ use adapter::durable_file;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 
-use super::Membership;
 use super::decision::Void;
-use crate::data_dir::identity::Identity;
 use crate::host;
-use crate::network::{path, wire};
-use crate::node::error::StartError;
-use crate::repair::replacement::failed;
-use crate::state_machine::files::Files;
-use crate::types::NodeId;
+use crate::types::{Membership, NodeId};
 
-const FILE: &str = "voided";
+pub(crate) const FILE: &str = "voided";
 const MAGIC: &[u8] = b"KRV1";
-
-/// Why a request to or from a peer is not let through.
-pub(crate) const FENCED: &str = "the two nodes have not agreed on the voided commands yet";
-/// The requests that carry no votes, entries or content.
-const UNFENCED: &[&str] = &[
-    path::VOID,
-    path::STATUS,
-    path::HEALTH,
-    path::INTRODUCTION,
-    path::WITNESS,
-    path::JOIN,
-    path::REJOIN,
-    path::MEMBERSHIP,
-];
 
 /// A command to void, and the members that decide about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Proposal {
-    pub(super) void: Void,
-    pub(super) membership: Membership,
+pub(crate) struct Proposal {
+    pub(crate) void: Void,
+    pub(crate) membership: Membership,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The decisions. None is ever taken back.
-    pub(super) voids: BTreeSet<Void>,
+    pub(crate) voids: BTreeSet<Void>,
     /// The peers that have all of them, and serve no content that contradicts them.
-    pub(super) informed: BTreeSet<NodeId>,
+    pub(crate) informed: BTreeSet<NodeId>,
     /// This node applies none of these entries until the outcome is known.
-    pub(super) pledges: Vec<Proposal>,
+    pub(crate) pledges: Vec<Proposal>,
     /// The first entry that this node had begun before it learned of a decision about it, until it is in quarantine.
-    pub(super) overruled: Option<u64>,
+    pub(crate) overruled: Option<u64>,
 }
 
 impl State {
     /// Adds a decision on a node that has begun the entries up to `begun`.
-    pub(super) fn adopt(&mut self, void: Void, begun: u64) {
+    pub(crate) fn adopt(&mut self, void: Void, begun: u64) {
         if self.voids.insert(void) {
             tracing::warn!(position = %void, "a command is voided");
             self.informed.clear();
@@ -74,7 +54,7 @@ impl State {
     }
 
     /// Adds a pledge, unless it comes too late.
-    pub(super) fn pledge(&mut self, proposal: Proposal, begun: u64) {
+    pub(crate) fn pledge(&mut self, proposal: Proposal, begun: u64) {
         if begun < proposal.void.index
             && !self.voids.contains(&proposal.void)
             && !self.is_pledged(proposal.void)
@@ -83,7 +63,7 @@ impl State {
         }
     }
 
-    pub(super) fn is_pledged(&self, void: Void) -> bool {
+    pub(crate) fn is_pledged(&self, void: Void) -> bool {
         self.pledges.iter().any(|pledge| pledge.void == void)
     }
 
@@ -93,16 +73,18 @@ impl State {
             && (self.voids.is_empty() || self.informed.contains(&peer))
     }
 
-    fn encode(&self) -> Vec<u8> {
-        let mut bytes = [MAGIC, &wire::encode(self)].concat();
+    fn encode(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?;
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-        bytes
+        Ok(bytes)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (body, checksum) = bytes.split_last_chunk()?;
-        wire::decode(body.strip_prefix(MAGIC).filter(|_| crc32c::crc32c(body).to_le_bytes() == *checksum)?)
-            .ok()
+        postcard::from_bytes(
+            body.strip_prefix(MAGIC).filter(|_| crc32c::crc32c(body).to_le_bytes() == *checksum)?,
+        )
+        .ok()
     }
 }
 
@@ -117,20 +99,9 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Opens the ledger of a node whose storage is at index `applied`.
-    pub(crate) fn open(data_dir: &Path, applied: u64) -> Result<Arc<Self>, StartError> {
-        let (path, snapshots) = (data_dir.join(FILE), data_dir.join("snapshots"));
-        // Decisions belong to a log. The next one may be that of another cluster.
-        if path.exists() && Identity::load(data_dir)?.is_none_or(|identity| identity.data.is_none()) {
-            fs::remove_file(&path).map_err(failed(&path))?;
-        }
-        // The state machine reports a directory that cannot be opened.
-        let snapshot =
-            snapshots.exists().then(|| Files::open(snapshots).ok()?.newest()?.0.last_log_id).flatten();
-        Self::load(path.clone(), applied.max(snapshot.map_or(0, |last| last.index))).map_err(failed(&path))
-    }
-
-    fn load(path: PathBuf, begun: u64) -> io::Result<Arc<Self>> {
+    /// Opens the ledger of a node that has begun the entries up to `begun`.
+    pub(crate) fn open(data_dir: &Path, begun: u64) -> io::Result<Arc<Self>> {
+        let path = data_dir.join(FILE);
         let corrupt = || io::Error::other("it is corrupt; delete it, and the node is rebuilt from its peers");
         let mut state = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => State::default(),
@@ -138,7 +109,7 @@ impl Ledger {
         };
         // The last process died before the entry took effect.
         if state.overruled.take_if(|index| *index > begun).is_some() {
-            durable_file::write(&path, &state.encode())?;
+            durable_file::write(&path, &state.encode()?)?;
         }
         Ok(Arc::new(Self {
             path,
@@ -146,11 +117,6 @@ impl Ledger {
             turn: Arc::default(),
             begun: begun.into(),
         }))
-    }
-
-    /// Whether a request to or from a peer must be refused.
-    pub(crate) fn fences(&self, peer: NodeId, path: &str) -> bool {
-        !self.agrees_with(peer) && !UNFENCED.contains(&path)
     }
 
     /// Whether the log has the same meaning on this node and the peer, as far as this node knows.
@@ -178,7 +144,7 @@ impl Ledger {
     }
 
     /// The last entry that has taken effect here, or may be about to.
-    pub(super) fn begun(&self) -> u64 {
+    pub(crate) fn begun(&self) -> u64 {
         self.begun.load(Ordering::SeqCst)
     }
 
@@ -186,17 +152,17 @@ impl Ledger {
         self.state.borrow().voids.iter().copied().collect()
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.state.borrow().clone()
     }
 
-    pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
+    pub(crate) async fn until(&self, condition: impl FnMut(&State) -> bool) {
         // The sender is a field of `self`.
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
     /// Changes the state durably. No run begins meanwhile, even if the caller is cancelled.
-    pub(super) async fn update(self: &Arc<Self>, change: impl FnOnce(&mut State)) -> io::Result<()> {
+    pub(crate) async fn update(self: &Arc<Self>, change: impl FnOnce(&mut State)) -> io::Result<()> {
         let turn = Arc::clone(&self.turn).lock_owned().await;
         let (mut state, ledger) = (self.state(), Arc::clone(self));
         change(&mut state);
@@ -205,7 +171,7 @@ impl Ledger {
         }
         host::blocking_io(move || {
             let _turn = turn;
-            durable_file::write(&ledger.path, &state.encode())?;
+            durable_file::write(&ledger.path, &state.encode()?)?;
             ledger.state.send_replace(state);
             Ok(())
         })
@@ -224,11 +190,11 @@ mod tests {
     #[tokio::test]
     async fn a_pledge_holds_the_entry_back_across_a_restart_until_the_decision() {
         let directory = tempfile::tempdir().unwrap();
-        let open = || Ledger::load(directory.path().join(FILE), 0).unwrap();
+        let open = || Ledger::open(directory.path(), 0).unwrap();
         for (begun, is_pledged) in [(5, false), (4, true)] {
             let proposal = Proposal { void: VOID, membership: Membership::default() };
             open().update(|state| state.pledge(proposal, begun)).await.unwrap();
-            assert_eq!([path::APPEND, path::VOID].map(|path| open().fences(2, path)), [is_pledged, false]);
+            assert_eq!(open().agrees_with(2), !is_pledged);
         }
         let ledger = open();
         assert_eq!([4, 5].map(|last| ledger.begin(last).now_or_never()), [Some(Vec::new()), None]);
@@ -241,7 +207,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_stays_overruled_only_if_the_entry_has_taken_effect() {
         let directory = tempfile::tempdir().unwrap();
-        let open = |applied| Ledger::load(directory.path().join(FILE), applied).unwrap();
+        let open = |applied| Ledger::open(directory.path(), applied).unwrap();
         open(0).update(|state| state.adopt(VOID, 5)).await.unwrap();
         assert_eq!([5, 4, 5].map(|applied| open(applied).state().overruled), [Some(5), None, None]);
     }

@@ -22,14 +22,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::decision::{Void, VoidTarget, Voided};
-use super::ledger::{Proposal, State};
-use super::{Membership, Voiding, members_of};
+use super::{Voiding, members_of};
 use crate::host;
 use crate::membership::change::ChangeError;
 use crate::network::{path, wire};
 use crate::repair::overruled;
-use crate::types::{Members, NodeId, Peer};
+use crate::types::{Members, Membership, NodeId, Peer};
+use crate::voided::decision::{Void, VoidTarget, Voided};
+use crate::voided::ledger::{Proposal, State};
 
 /// How long a member has to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,25 +2,20 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`monitor`] | watches the execution of a run: records where it is, and ends an endless loop |
-//! | [`crash`] | the record of where the last process died |
 //! | [`parking`] | the start after such deaths, which waits before the entry |
 //! | [`suspect`] | describes and saves the commands of that entry |
-//! | [`decision`] | a voided command, and an operator's request for one |
-//! | [`ledger`] | this node's pledges and decisions, and the peers that share them |
 //! | [`agreement`] | how members decide, and inform each other |
+//!
+//! The [monitor](crate::apply::monitor) records where a process dies, and [`crate::voided`] holds the decisions.
 //!
 //! The decision cannot go through the log, because nothing after the entry is applied and the cluster version cannot be
 //! raised. So the log stays as it is, and every replay substitutes the voided commands.
 
 mod agreement;
-mod crash;
-pub(crate) mod decision;
-pub(crate) mod ledger;
-pub(crate) mod monitor;
 mod parking;
 mod suspect;
 
+use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
@@ -28,18 +23,14 @@ use arc_swap::ArcSwapOption;
 use conf::Live;
 use tokio::sync::{Mutex, watch};
 
-use self::ledger::Ledger;
-use self::monitor::Monitor;
 use self::parking::Parked;
+use crate::identity::Identity;
 use crate::network::peers::Peers;
+use crate::snapshot::files::Files;
+use crate::start_error::{StartError, failed};
 use crate::state_machine::machine::Machine;
-use crate::types::{Members, NodeId, Raft, ServerMetrics};
-
-/// What a member's state machine consults for each run.
-pub(crate) struct Guard {
-    pub(crate) ledger: Arc<Ledger>,
-    pub(crate) monitor: Arc<Monitor>,
-}
+use crate::types::{Members, Membership, NodeId, Raft, ServerMetrics};
+use crate::voided::ledger::{self, Ledger};
 
 /// A member's part in voiding. It answers peers from before the log is opened.
 pub(crate) struct Voiding {
@@ -56,6 +47,18 @@ pub(crate) struct Voiding {
     /// Held while an overruled storage is handed to the repair.
     quarantining: Mutex<()>,
     started: Instant,
+}
+
+/// Opens the ledger of a node whose storage is at index `applied`.
+pub(crate) fn open_ledger(data_dir: &Path, applied: u64) -> Result<Arc<Ledger>, StartError> {
+    let (path, snapshots) = (data_dir.join(ledger::FILE), data_dir.join("snapshots"));
+    // Decisions belong to a log. The next one may be that of another cluster.
+    if path.exists() && Identity::load(data_dir)?.is_none_or(|identity| identity.data.is_none()) {
+        std::fs::remove_file(&path).map_err(failed(&path))?;
+    }
+    // The state machine reports a directory that cannot be opened.
+    let snapshot = snapshots.exists().then(|| Files::open(snapshots).ok()?.newest()?.0.last_log_id).flatten();
+    Ledger::open(data_dir, applied.max(snapshot.map_or(0, |last| last.index))).map_err(failed(&path))
 }
 
 impl Voiding {
@@ -94,12 +97,10 @@ impl Voiding {
     /// The last entry in the storage or the newest snapshot. Entries that a quarantine has skipped do not count.
     fn applied(&self) -> u64 {
         let Some(machine) = self.machine() else { return self.ledger.begun() };
-        let snapshot = machine.files.newest().and_then(|(meta, _)| meta.last_log_id);
+        let snapshot = machine.snapshots.files.newest().and_then(|(meta, _)| meta.last_log_id);
         machine.adapter.applied().position.index.max(snapshot.map_or(0, |last| last.index))
     }
 }
-
-type Membership = openraft::Membership<NodeId, crate::types::Peer>;
 
 fn members_of(membership: &Membership) -> Members {
     membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect()

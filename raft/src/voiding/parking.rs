@@ -19,24 +19,25 @@ use openraft::storage::RaftStateMachine;
 use tokio::time::{Instant, sleep};
 
 use super::agreement::RETRY;
-use super::crash::Crash;
-use super::monitor::Monitor;
 use super::suspect::Suspect;
-use super::{Guard, Membership, Voiding, members_of};
+use super::{Voiding, members_of};
+use crate::apply::Guard;
+use crate::apply::crash::Crash;
+use crate::apply::monitor::Monitor;
 use crate::election::leadership::STATUS_TIMEOUT;
-use crate::health::alarms::Kind;
 use crate::health::{HealthView, MemberHealth, MemberState};
-use crate::integrity::fetch::{self, Wanted};
 use crate::log_store::LogStore;
 use crate::network::message::{Pace, StatusReport};
 use crate::network::pool::Pool;
 use crate::network::{path, wire};
-use crate::node::error::StartError;
-use crate::node::opening::index_after;
 use crate::repair::{divergence, refetch};
+use crate::report::alarms::Kind;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
-use crate::state_machine::{KiwiStateMachine, attempts, files};
-use crate::types::{Members, NodeId, Peer};
+use crate::snapshot::transfer::fetch::{self, Wanted};
+use crate::snapshot::{attempts, files};
+use crate::start_error::StartError;
+use crate::state_machine::KiwiStateMachine;
+use crate::types::{Members, Membership, NodeId, Peer, index_after};
 
 /// A node parks after this many deaths on one traced entry. Two more have preceded them: the first, and one in replay.
 const MAX_DEATHS: u32 = 2;
@@ -72,7 +73,7 @@ impl Voiding {
         state_machine: &KiwiStateMachine,
         log: &LogStore,
     ) -> Result<Arc<Monitor>, StartError> {
-        let (machine, data_dir) = (state_machine.keeper().shared, self.config.load().node.data_dir.clone());
+        let (machine, data_dir) = (state_machine.machine(), self.config.load().node.data_dir.clone());
         let monitor =
             Monitor::open(self.config.clone(), &data_dir, log.last_log_id().map_or(0, |last| last.index));
         machine

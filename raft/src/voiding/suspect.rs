@@ -6,8 +6,8 @@ use std::{fmt, io};
 use adapter::command::logged;
 use adapter::{Batch, durable_file};
 
-use super::crash::Crash;
-use super::decision::{Selection, Void};
+use crate::apply::crash::Crash;
+use crate::voided::decision::{Selection, Void};
 
 /// A longer user name is truncated.
 const MAX_USER_CHARS: usize = 100;

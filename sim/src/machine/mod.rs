@@ -21,6 +21,7 @@ use raft::boxed::Boxed;
 use raft::host::{Bug, Host, Process};
 use raft::log_store::OpenError;
 use raft::log_store::device::{Device, Recovered};
+use raft::log_store::simulated::LogHost;
 use tokio::io::DuplexStream;
 
 use self::disk::Disk;
@@ -70,10 +71,6 @@ impl Host for ProcessHost {
         if ahead < 0 { now - error } else { now + error }
     }
 
-    fn open_log(&self, path: &Path) -> Result<(Box<dyn Device>, Recovered), OpenError> {
-        log::open(&self.machine.disk, path)
-    }
-
     fn disk_access(&self) -> Boxed<'static, ()> {
         Box::pin(self.machine.disk.access())
     }
@@ -92,5 +89,11 @@ impl Host for ProcessHost {
 
     fn bug(&self) -> Option<Bug> {
         self.machine.bug
+    }
+}
+
+impl LogHost for ProcessHost {
+    fn open_log(&self, path: &Path) -> Result<(Box<dyn Device>, Recovered), OpenError> {
+        log::open(&self.machine.disk, path)
     }
 }

@@ -48,6 +48,109 @@ fn raft_and_the_proxy_name_no_storage_engine() {
     );
 }
 
+/// The paths that start at `text`, with groups expanded, and the text after them.
+fn expand(text: &str) -> (Vec<Vec<&str>>, &str) {
+    let text = text.trim_start();
+    let Some(mut rest) = text.strip_prefix('{') else {
+        let (name, rest) = text.split_at(text.find(|c| !is_in_name(c) && c != '*').unwrap_or(text.len()));
+        let (ends, rest) = rest.strip_prefix("::").map_or((vec![Vec::new()], rest), expand);
+        return (ends.into_iter().map(|end| [vec![name], end].concat()).collect(), rest);
+    };
+    let mut paths = Vec::new();
+    loop {
+        let (more, after) = expand(rest);
+        paths.extend(more.into_iter().filter(|path| !path[0].is_empty()));
+        let end = after.find([',', '}']).unwrap();
+        rest = &after[end + 1..];
+        if after[end..].starts_with('}') {
+            return (paths, rest);
+        }
+    }
+}
+
+fn is_in_name(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// The order of a crate's modules, from the table in its `lib.rs`.
+struct Layers<'a> {
+    order: Vec<&'a str>,
+    /// The paths that the root re-exports.
+    exports: Vec<Vec<&'a str>>,
+}
+
+impl<'a> Layers<'a> {
+    fn of(lib: &'a str) -> Self {
+        let name = |row: &'a str| Some(row.strip_prefix("//! |")?.split_once("| [`")?.1.split_once('`')?.0);
+        let exports = lib.split("\npub use ").skip(1).flat_map(|export| expand(export).0).collect();
+        Self { order: lib.lines().filter_map(name).collect(), exports }
+    }
+
+    /// The place of a name in the crate's root, which is that of its module for a re-export.
+    fn rank(&self, name: &str) -> Option<usize> {
+        let module = self.exports.iter().find(|path| path.last() == Some(&name)).map_or(name, |path| path[0]);
+        self.order.iter().position(|listed| *listed == module)
+    }
+
+    /// The names in the crate's root that the code of a file uses, and that belong to a later module or to none.
+    fn upward_imports(&self, file: &str, text: &str) -> Vec<String> {
+        let module: Vec<&str> =
+            file.trim_end_matches(".rs").split('/').filter(|part| *part != "mod").collect();
+        let own = self.rank(module[0]).unwrap_or_else(|| panic!("the table in lib.rs lacks `{}`", module[0]));
+        let code =
+            Vec::from_iter(text.lines().filter(|line| !line.trim_start().starts_with("//"))).join("\n");
+        let tests = code.find("\nmod tests {").unwrap_or(code.len());
+        let starts = code.match_indices("crate::").chain(code.match_indices("super::")).map(|(at, _)| at);
+        let mut found = Vec::new();
+        for at in starts.filter(|at| !code[..*at].ends_with(|c| is_in_name(c) || c == ':')) {
+            let depth = module.len() + usize::from(at > tests);
+            for path in expand(&code[at..]).0 {
+                let ups = path.iter().take_while(|part| **part == "super").count();
+                let in_root = path.get(ups.max(1)).filter(|_| ups == 0 || ups >= depth);
+                let upward = in_root.filter(|name| self.rank(name).is_none_or(|rank| rank > own));
+                found.extend(upward.map(ToString::to_string));
+            }
+        }
+        found
+    }
+}
+
+#[test]
+fn no_module_of_raft_imports_a_later_one() {
+    let source = Path::new(ROOT).join("raft/src");
+    let lib = fs::read_to_string(source.join("lib.rs")).unwrap();
+    let (layers, mut found) = (Layers::of(&lib), Vec::new());
+    for path in sources(source.clone()).iter().filter(|path| !path.ends_with("lib.rs")) {
+        let file = path.strip_prefix(&source).unwrap().to_str().unwrap();
+        let upward = layers.upward_imports(file, &fs::read_to_string(path).unwrap());
+        found.extend(upward.iter().map(|name| format!("{file} uses crate::{name}")));
+    }
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn an_upward_import_is_found_in_every_spelling() {
+    let layers = Layers::of(
+        "//! | A | [`low`] | |\n//! | | [`middle`] | |\n//! | B | [`high`] | |\n\
+         pub use high::{Top, inner::Deep};\npub use low::Base;",
+    );
+    for (file, code, expected) in [
+        ("middle.rs", "use crate::high::Top;", &["high"][..]),
+        ("middle.rs", "let top = crate::high::make();", &["high"]),
+        ("middle.rs", "use crate::{\n    low::{a, b as c},\n    high::{self, Top},\n};", &["high", "high"]),
+        ("middle.rs", "use crate::{Base, Deep, Top};", &["Deep", "Top"]),
+        ("middle.rs", "use crate::*;", &["*"]),
+        ("middle/mod.rs", "use super::high;", &["high"]),
+        ("middle/part.rs", "use super::super::{low, Top};", &["Top"]),
+        ("middle/part.rs", "use super::{super::high, sibling};", &["high"]),
+        ("middle.rs", "\nmod tests {\n    use super::*;\n    use super::super::high;\n}", &["high"]),
+        ("middle/part.rs", "use super::high;\nuse crate::{low, middle::other};", &[]),
+        ("middle.rs", "/// See [`crate::high`].\npub(crate) use other_crate::high;", &[]),
+    ] {
+        assert_eq!(layers.upward_imports(file, code), expected, "{file}: {code}");
+    }
+}
+
 #[test]
 fn keyspaces_use_no_command() {
     let embedded = ["db", "keyspace", "offload", "staging.rs", "sweep.rs", "upkeep.rs"]

@@ -12,8 +12,8 @@ use openraft::storage::RaftStateMachine;
 use openraft::{CommittedLeaderId, EntryPayload, Membership, RaftSnapshotBuilder, Snapshot};
 
 use super::super::*;
+use crate::consensus::silent_peers::SilentPeersLeader;
 use crate::log_store::Options;
-use crate::silent_peers::SilentPeersLeader;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::{Entry, LogId, Peer};
 

@@ -11,9 +11,9 @@ use openraft::raft::AppendEntriesRequest;
 use super::super::*;
 use crate::election::state::Elections;
 use crate::log_store::Options;
-use crate::network::client::RaftNetworkClients;
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
+use crate::replication::client::RaftNetworkClients;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::Peer;
 

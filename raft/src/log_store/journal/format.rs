@@ -5,7 +5,7 @@ use std::path::Path;
 use bytes::{Buf, BufMut};
 
 use super::ReadError;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::{BLOCK, Blocks};
 

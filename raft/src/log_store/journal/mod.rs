@@ -28,7 +28,7 @@ use adapter::durable_file;
 use self::format::{Header, Record};
 pub(super) use self::replay::{ReadError, replay};
 use super::append_file::AppendFile;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 
 /// The path of journal file 0 or 1.
 pub(super) fn path(directory: &Path, which: usize) -> PathBuf {

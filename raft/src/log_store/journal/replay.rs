@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::format::{Header, RECORD_MAGIC, Record};
 use super::{End, path};
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::BLOCK;
 

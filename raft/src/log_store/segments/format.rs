@@ -14,7 +14,7 @@ use std::io;
 use bytes::{Buf, BufMut};
 use serde::{Deserialize, Serialize};
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::{BLOCK, Blocks};
 use crate::types::{LogId, Vote};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::format::{Header, Layout, Record, SECTOR, State};
 use super::index::{Index, Segment};
 use super::list;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::BLOCK;
 use crate::log_store::error::OpenError;

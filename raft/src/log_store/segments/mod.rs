@@ -41,7 +41,7 @@ use super::blocks::BLOCK;
 use super::device::Change;
 use super::options::Options;
 use crate::codec::encode_entry;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::disk_space;
 use conf::Durability;
 

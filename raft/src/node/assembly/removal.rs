@@ -15,11 +15,11 @@ use conf::Live;
 use tokio::time::sleep;
 
 use super::survey::{Seen, members};
-use crate::data_dir::identity::Identity;
 use crate::discovery::roll::ResolvedSeeds;
 use crate::failure;
-use crate::node::error::StartError;
-use crate::repair::replacement::{MEMBER_FILES, failed};
+use crate::identity::Identity;
+use crate::repair::replacement::MEMBER_FILES;
+use crate::start_error::{StartError, failed};
 use crate::types::NodeId;
 
 /// Holds the files of the removed member.

@@ -6,16 +6,14 @@ use conf::ClusterConfig;
 use tokio::time::sleep;
 
 use super::{NodeLifecycle, RETRY};
-use crate::data_dir::identity;
 use crate::discovery::roll::ResolvedSeeds;
-use crate::failure;
-use crate::host;
+use crate::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::membership::change::{ChangeError, Joined};
 use crate::node::assembly::survey::survey;
 use crate::node::assembly::{self, Step, removal};
-use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
-use crate::node::error::StartError;
 use crate::repair::replacement;
+use crate::start_error::StartError;
+use crate::{failure, host, identity};
 
 /// An unchanged reason to wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 60;

@@ -19,12 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::enrollment::{self, Enrollment, EnrollmentKind};
-use super::error::StartError;
 use super::member::Member;
 use crate::backup::Backups;
-use crate::data_dir::identity;
 use crate::discovery::{self, NodeDiscovery};
+use crate::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::error::{ProposeError, ReadError};
 use crate::host::{self, PeerListener};
 use crate::membership::change::{ChangeError, Join, Joined};
@@ -35,9 +33,10 @@ use crate::network::traffic::Traffic;
 use crate::network::{gate, path, wire};
 use crate::repair::replacement;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
+use crate::start_error::StartError;
 use crate::types::{Members, NodeId, Peer};
-use crate::version;
 use crate::voiding::Voiding;
+use crate::{identity, version};
 
 /// The timeout of a join request to one seed, which forwards it to the leader to be committed.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);

@@ -9,12 +9,11 @@ use std::time::Duration;
 use conf::Durability;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::replica::Replica;
-use crate::election::leadership::StaleLeaderTimeouts;
+use crate::election::leadership::{Route, StaleLeaderTimeouts};
 use crate::network::message::Replicated;
 use crate::network::{path, wire};
 use crate::node::reads::Reads;
-use crate::proposer::Route;
+use crate::replica::Replica;
 
 /// The maximum wait per request to the leader, since the leader may change meanwhile.
 const ASK_FOR: Duration = Duration::from_secs(1);

@@ -10,14 +10,14 @@ use std::time::Duration;
 use adapter::Backoff;
 use tokio::time::{Instant, sleep};
 
-use super::replica::Replica;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
+use crate::election::leadership::Route;
 use crate::membership::manager::ConfigChangeManager;
 use crate::network::message::Announced;
 use crate::network::pool::CallError;
 use crate::network::wire::Malformed;
 use crate::network::{path, wire};
-use crate::proposer::Route;
+use crate::replica::Replica;
 use crate::types::{NodeId, Peer};
 
 /// How often a member checks its entry, in addition to after every cluster change.

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
+use crate::election::leadership::Route;
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::integrity::{Request, ask};
+use crate::proposer::Proposer;
 use crate::proposer::throttle::Cause;
-use crate::proposer::{Proposer, Route};
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 

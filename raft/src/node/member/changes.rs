@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cluster_map::ClusterMap;
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::state::Elections;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
@@ -16,6 +15,7 @@ use crate::membership::request;
 use crate::membership::transfer::{Transfer, TransferMode};
 use crate::network::path;
 use crate::network::peers::Peers;
+use crate::replica::Replica;
 use crate::types::NodeId;
 
 /// How long a joining node has to authenticate.

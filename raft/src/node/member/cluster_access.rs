@@ -6,10 +6,10 @@ use std::time::Duration;
 use adapter::{ClusterAccess, MemberIdentity, ReadCall, Reply};
 use async_trait::async_trait;
 
-use super::replica::Replica;
+use crate::applied_metadata::AppliedMetadata;
 use crate::integrity::guarded::{Answered, Forwarded};
 use crate::integrity::{Request, ask};
-use crate::state_machine::AppliedMetadata;
+use crate::replica::Replica;
 
 /// A peer that lacks the same value answers only after its own repair.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::replica::Replica;
 use super::report::Reporter;
+use crate::election::leadership::Route;
 use crate::election::state::Elections;
 use crate::handle::Lead;
-use crate::proposer::Route;
+use crate::replica::Replica;
 use crate::report::status::MemberStatus;
 use crate::types::NodeId;
 

@@ -4,7 +4,7 @@
 //!
 //! | Evidence | If a majority contradicts it |
 //! |---|---|
-//! | the running hash of the log | it is [refused](crate::repair::log_check) |
+//! | the running hash of the log | it is [refused](crate::node::member::log_check) |
 //! | the [effects] of recent entries | its storage is [rebuilt](crate::repair::task) |
 //! | the stored digest of what scripts have written, which earlier releases also compare | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
@@ -23,22 +23,22 @@ use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::replica::Replica;
-use crate::apply::checkpoint::Checkpointer;
-use crate::health::alarms::{Alarms, Kind};
+use super::log_check::Refusal;
+use crate::apply::read_view::ReadViews;
+use crate::history::History;
 use crate::host;
 use crate::integrity::content::Participant;
 use crate::integrity::effects::{self, EffectLog, Query};
+use crate::integrity::verdict::{Answers, Verdict, judge};
 use crate::integrity::witnesses::{Standing, Witnesses};
 use crate::integrity::{Request, ask};
 use crate::network::proxies::Proxies;
 use crate::network::{path, wire};
-use crate::node::error::StartError;
-use crate::repair::divergence::{Answers, Verdict, judge};
-use crate::repair::log_check::Refusal;
 use crate::repair::task::Repair;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::start_error::StartError;
 use crate::state_machine::Digests;
-use crate::state_machine::history::History;
 use crate::types::NodeId;
 
 /// The longest that an answer is waited for.
@@ -52,7 +52,7 @@ pub(super) struct Comparison {
     pub(super) replica: Arc<Replica>,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
-    pub(super) checkpointer: Arc<Checkpointer>,
+    pub(super) read_views: Arc<ReadViews>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) refusal: Arc<Refusal>,
     /// The storage itself, whose reads are never forwarded.
@@ -231,7 +231,7 @@ impl Comparison {
     /// The verdicts on what scripts have written, and on the applied entries.
     async fn compare_digests(&self) -> (Verdict, Verdict) {
         if !self.digests.is_known() {
-            let _turn = self.checkpointer.turn().await;
+            let _turn = self.read_views.turn().await;
             if !self.replica.quarantine.is_active() {
                 self.digests.learn(&*self.storage).await;
             }

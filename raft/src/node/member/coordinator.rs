@@ -10,7 +10,6 @@ use adapter::snapshot::{KeyDigest, SliceStart};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::majority::is_quorum;
 use crate::host;
@@ -20,6 +19,7 @@ use crate::integrity::tally::Tally;
 use crate::integrity::{Request, ask};
 use crate::network::wire;
 use crate::proposer::Proposer;
+use crate::replica::Replica;
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 use crate::version::WITH_SHARED_STATE;

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
-use super::replica::Replica;
 use crate::disk_space::{Room, STUCK};
+use crate::election::leadership::Route;
 use crate::election::majority::is_quorum;
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
-use crate::proposer::Route;
-use crate::state_machine::{Footprint, SnapshotStore};
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::snapshot::store::{Footprint, SnapshotStore};
 use crate::types::NodeId;
 
 /// The timeout for the other members' disk status.

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use super::Member;
-use crate::error::ProposeError;
+use crate::error::{OtherHistory, ProposeError, ShorterLog};
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
 use crate::integrity;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
@@ -18,14 +17,16 @@ use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::proposer::Waiting;
 use crate::repair::conflict;
-use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
-use crate::state_machine::StoreSnapshotError;
-use crate::state_machine::incoming_files::IncomingFiles;
+use crate::report::alarms::Alarms;
+use crate::server::inbound::Inbound;
+use crate::snapshot::incoming_files::IncomingFiles;
+use crate::snapshot::store::StoreSnapshotError;
+use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
-impl Inbound for Member {
+impl Recipient for Member {
     fn raft(&self) -> &Raft {
         &self.replica.raft
     }
@@ -34,20 +35,41 @@ impl Inbound for Member {
         self.replica.vote()
     }
 
-    fn durable(&self) -> &Durable {
-        self.replica.log.durable()
-    }
-
-    fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
-        self.refusal.check_log(leader, matched)
-    }
-
     fn check_history(
         &self,
         leader: Vote,
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory> {
         self.refusal.check_history(leader, entries)
+    }
+
+    fn alarms(&self) -> &Alarms {
+        &self.alarms
+    }
+
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
+        self.keeper.incoming()
+    }
+
+    fn incoming_files(&self) -> Option<IncomingFiles> {
+        self.keeper.incoming_files()
+    }
+
+    fn keep_snapshot(
+        &self,
+        file: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
+        Box::pin(self.keeper.keep(file))
+    }
+}
+
+impl Inbound for Member {
+    fn durable(&self) -> &Durable {
+        self.replica.log.durable()
+    }
+
+    fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
+        self.refusal.check_log(leader, matched)
     }
 
     fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>> {
@@ -104,10 +126,6 @@ impl Inbound for Member {
         Box::pin(self.acknowledgements.replicated_here(question))
     }
 
-    fn alarms(&self) -> &Alarms {
-        &self.alarms
-    }
-
     fn may_apply(&self, committed: Option<LogId>) -> Option<LogId> {
         let applied = self.replica.applied();
         self.backlog
@@ -117,21 +135,6 @@ impl Inbound for Member {
 
     fn holds_committed(&self, entry: LogId) {
         self.backlog.note(entry, self.replica.log.appended_bytes());
-    }
-
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
-        self.keeper.incoming()
-    }
-
-    fn incoming_files(&self) -> Option<IncomingFiles> {
-        self.keeper.incoming_files()
-    }
-
-    fn keep_snapshot(
-        &self,
-        file: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
-        Box::pin(self.keeper.keep(file))
     }
 
     fn proxies(&self) -> &Proxies {

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use super::replica::Replica;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
+use crate::replica::Replica;
 use crate::types::{LogId, NodeId};
 
 /// Whether a log holds only the cluster's initial state. No leader is elected in term 0, so no entry of that term was

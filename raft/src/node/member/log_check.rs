@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use super::rejoin::longer_log;
-use super::{conflict, refusal};
+use super::resignation::Resignation;
+use crate::error::{OtherHistory, ShorterLog};
 use crate::failure;
-use crate::health::alarms::{Alarms, Kind};
-use crate::node::error::StartError;
-use crate::node::member::replica::Replica;
-use crate::node::member::resignation::Resignation;
-use crate::server::inbound::{OtherHistory, ShorterLog};
+use crate::repair::older_copy::longer_log;
+use crate::repair::{conflict, refusal};
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::start_error::StartError;
 use crate::types::{LogId, Vote};
 
 /// Checks a leader's requests against the local log, and exits the process on a contradiction.

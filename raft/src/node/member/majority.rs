@@ -5,11 +5,11 @@ use std::sync::Arc;
 use conf::FailureReplies;
 use tokio::time::{Instant, timeout};
 
-use super::replica::Replica;
 use super::report::Reporter;
 use crate::election::majority::{CHECK_INTERVAL, is_quorum};
 use crate::network::proxies::Proxies;
 use crate::node::reads::Reads;
+use crate::replica::Replica;
 
 /// Publishes whether this member is in contact with a majority.
 pub(super) struct MajorityWatch {

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use super::replica::Replica;
 use super::report::Reporter;
 use crate::consensus::RaftConsensus;
-use crate::health::alarms::{Alarms, Kind};
 use crate::health::{HealthMonitor, LinkState, MemberState};
 use crate::node::measures::LeaderChanges;
 use crate::proposer::Proposer;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
 use crate::types::NodeId;
 
 /// The sources of the metrics.

@@ -10,7 +10,6 @@
 //! | [`wiring`] | builds the parts and spawns the tasks |
 //! | [`service`] | dispatches the requests of clients |
 //! | [`inbound`] | dispatches the requests of peers |
-//! | [`replica`] | the handles that the parts share |
 //! | [`acknowledgements`] | counts the durable copies of an entry |
 //! | [`announce`] | keeps addresses in the membership up to date |
 //! | [`changes`] | membership changes, joins and leadership transfers |
@@ -32,6 +31,8 @@
 //! | [`scrub`] | task: detects corrupt files |
 //! | [`timekeeper`] | task: keeps the log time |
 //! | [`watchdog`] | task: detects a slow disk or storage |
+//! | [`log_check`] | stops a member whose log contradicts its cluster |
+//! | [`rejoining`] | admits a node that replaces a member |
 
 mod acknowledgements;
 mod announce;
@@ -44,11 +45,12 @@ mod coordinator;
 mod disk_watch;
 mod inbound;
 mod introduction;
+mod log_check;
 mod majority;
 mod metrics;
 mod pacing;
 mod prefetch;
-pub(crate) mod replica;
+mod rejoining;
 mod report;
 pub(crate) mod resignation;
 mod responder;
@@ -73,31 +75,32 @@ use self::changes::Changes;
 use self::cluster_map::ClusterMap;
 use self::introduction::Introducer;
 use self::metrics::Metrics;
-use self::replica::Replica;
 use self::report::Reporter;
 use self::resignation::Resignation;
 use self::responder::Responder;
-use crate::apply::checkpoint::Checkpointer;
-use crate::apply::committed::{Committed, LateReplies};
+use super::backlog::Backlog;
+use super::campaign::Campaign;
+use super::member::log_check::Refusal;
+use super::member::rejoining::Rejoins;
+use super::reads::Reads;
+use crate::apply::read_view::ReadViews;
 use crate::backup::Backups;
+use crate::committed::{Committed, LateReplies};
 use crate::consensus::RaftConsensus;
 use crate::election::state::Elections;
 use crate::error::ProposeError;
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
+use crate::history::History;
 use crate::membership::manager::ConfigChangeManager;
-use crate::network::commits::Commits;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
-use crate::node::backlog::Backlog;
-use crate::node::campaign::Campaign;
-use crate::node::reads::Reads;
 use crate::proposer::Proposer;
-use crate::repair::log_check::Refusal;
-use crate::repair::rejoining::Rejoins;
 use crate::repair::task::Repair;
-use crate::state_machine::history::History;
-use crate::state_machine::{Digests, SnapshotStore};
+use crate::replica::Replica;
+use crate::replication::commits::Commits;
+use crate::report::alarms::Alarms;
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::Digests;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 
@@ -131,7 +134,7 @@ pub(super) struct Member {
     introducer: Introducer,
 
     // Snapshots and integrity.
-    checkpointer: Arc<Checkpointer>,
+    read_views: Arc<ReadViews>,
     keeper: SnapshotStore,
     backups: Backups,
     digests: Arc<Digests>,

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::health::HealthMonitor;
 use crate::node::fitness::quorum_round_trip;
 use crate::proposer::Proposer;
+use crate::replica::Replica;
 
 pub(super) async fn run(
     replica: Arc<Replica>,

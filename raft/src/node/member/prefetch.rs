@@ -9,10 +9,10 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::replica::Replica;
 use crate::apply::applying::MAX_RUN_WAIT;
 use crate::health::HealthMonitor;
 use crate::integrity::{Request, ask};
+use crate::replica::Replica;
 
 /// A member that lags by more than this does not prefetch.
 pub(super) const MAX_LAG: Duration = Duration::from_millis(100);

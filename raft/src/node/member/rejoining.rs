@@ -1,15 +1,15 @@
-//! The members' side of a [replacement](super::replacement).
+//! The members' side of a [replacement](crate::repair::replacement).
 
 use std::sync::Arc;
 
 use conf::Consistency;
 use tokio::time::Instant;
 
+use super::changes::{Changes, PROBE_TIMEOUT};
 use crate::membership::change::{Change, ChangeError, Join, Joined};
 use crate::network::peers::Peers;
-use crate::node::member::changes::{Changes, PROBE_TIMEOUT};
-use crate::node::member::replica::Replica;
 use crate::node::reads::Reads;
+use crate::replica::Replica;
 use crate::types::{NodeId, Peer, TargetRole};
 use crate::version;
 

@@ -7,15 +7,15 @@ use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::replica::Replica;
 use crate::apply::applying::Applying;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::election::state::Elections;
-use crate::health::alarms::Alarms;
 use crate::health::{HealthMonitor, RosterSource, Watched};
 use crate::network::message::{Pace, StatusReport};
 use crate::network::peers::Peers;
 use crate::network::{path, wire};
+use crate::replica::Replica;
+use crate::report::alarms::Alarms;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{NodeId, Peer, Raft};
 

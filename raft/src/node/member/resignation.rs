@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
+use crate::election::leadership::Route;
 use crate::membership::change::TransferError;
 use crate::membership::transfer::{Transfer, TransferMode};
 use crate::network::proxies::{Leader, LeaderPlace, Proxies};
-use crate::proposer::Route;
+use crate::replica::Replica;
 use crate::types::NodeId;
 
 /// How long one follower may take to catch up enough to lead.

@@ -8,19 +8,19 @@ use tokio::sync::Notify;
 
 use super::apply_lag::ApplyLag;
 use super::prefetch;
-use super::replica::Replica;
-use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
 use crate::integrity::Request;
 use crate::integrity::content::Participant;
 use crate::integrity::effects::EffectLog;
-use crate::integrity::fetch::{self, Wanted};
 use crate::integrity::guarded::{Forwarded, Guarded};
 use crate::integrity::witnesses::Standing;
 use crate::network::body::Outgoing;
 use crate::network::wire;
 use crate::node::reads::Reads;
-use crate::state_machine::SnapshotStore;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::snapshot::store::SnapshotStore;
+use crate::snapshot::transfer::fetch::{self, Wanted};
 
 pub(super) struct Responder {
     pub(super) replica: Arc<Replica>,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::state_machine::{Progress, SnapshotStore};
+use crate::apply::Progress;
+use crate::snapshot::store::SnapshotStore;
 use crate::types::Raft;
 
 /// How long to wait for the snapshot.

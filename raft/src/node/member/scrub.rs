@@ -10,19 +10,19 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::replica::Replica;
 use super::resignation::Resignation;
+use crate::apply::quarantine::Fault;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::election::majority::is_quorum;
 use crate::failure;
-use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
-use crate::integrity::quarantine::Fault;
 use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
 use crate::repair::corruption;
-use crate::state_machine::SnapshotStore;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::snapshot::store::SnapshotStore;
 use crate::types::NodeId;
 
 /// The scrub reads at most this much per second.

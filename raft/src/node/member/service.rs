@@ -10,9 +10,10 @@ use tokio::time::Instant;
 
 use super::Member;
 use super::saving::snapshot_all;
-use crate::apply::checkpoint::DigestError;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::read_view::DigestError;
 use crate::backup::{Backups, StartedBackup, TakeError};
+use crate::committed::{Committed, LateReplies};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{AdminService, BackupService, DataService, Lead};
@@ -23,7 +24,6 @@ use crate::network::pool::CallError;
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::reads::applied_index;
 use crate::report::status::{MemberStatus, NodeStatus};
-use crate::state_machine::AppliedMetadata;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
@@ -194,7 +194,7 @@ impl BackupService for Member {
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        Box::pin(self.checkpointer.digest_at(index, self.replica.request_timeout()))
+        Box::pin(self.read_views.digest_at(index, self.replica.request_timeout()))
     }
 
     fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
@@ -204,7 +204,7 @@ impl BackupService for Member {
                 return Err(TakeError::Behind);
             }
             let applied = applied_index(&self.replica.progress.borrow());
-            let snapshot = self.checkpointer.snapshot().await?;
+            let snapshot = self.read_views.snapshot().await?;
             if snapshot.applied().position.index < applied {
                 return Err(TakeError::Behind);
             }

@@ -12,28 +12,26 @@ use super::wiring::Components;
 use super::{Member, spawn};
 use crate::backup::Backups;
 use crate::election::state::Elections;
+use crate::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::health::HealthMonitor;
 use crate::host::PeerListener;
-use crate::network::client::RaftNetworkClients;
-use crate::network::commits::Commits;
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
-use crate::node::apply_queue;
 use crate::node::assembly::removal;
 use crate::node::bootstrap::Admission;
-use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
-use crate::node::error::StartError;
-use crate::node::founding;
 use crate::node::opening::Opened;
+use crate::node::{apply_queue, founding};
 use crate::read::lease::Lease;
 use crate::repair::corruption;
+use crate::replication::client::RaftNetworkClients;
+use crate::replication::commits::Commits;
 use crate::server::Server;
 use crate::server::inbound::Inbound;
+use crate::start_error::StartError;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
-use crate::voiding::Voiding;
-use crate::voiding::ledger::Ledger;
+use crate::voiding::{self, Voiding};
 
 /// The maximum body of a request with commands or entries. It exceeds the largest client command, and so the largest
 /// entry. Not configurable, because every member must accept what any member accepts.
@@ -51,7 +49,7 @@ impl Member {
         publish: &(dyn Fn(Weak<Voiding>) + Sync),
     ) -> Result<Arc<Self>, StartError> {
         let config = &ClusterConfig::clone(&live.load());
-        let ledger = Ledger::open(&config.node.data_dir, adapter.applied().position.index)?;
+        let ledger = voiding::open_ledger(&config.node.data_dir, adapter.applied().position.index)?;
         let credentials =
             Credentials { ledger: Arc::clone(&ledger), ..Credentials::of(&live, id, &cluster_id)? };
         let peers = Peers::new(credentials.clone(), how.places());
@@ -82,9 +80,10 @@ impl Member {
         }
         let is_founder = founding::is_unfinished(&config.node.data_dir, opened.state_machine.mark().version);
         let Opened { log, state_machine, applied, .. } = opened;
-        let (progress, rebuilder) = (state_machine.progress(), state_machine.rebuilder());
-        let (checkpointer, keeper, busy) =
-            (state_machine.checkpointer(), state_machine.keeper(), state_machine.busy());
+        let (progress, rebuilder, machine) =
+            (state_machine.progress(), state_machine.rebuilder(), state_machine.machine());
+        let (read_views, keeper, busy) =
+            (state_machine.read_views(), state_machine.keeper(), state_machine.busy());
         let (awaited, digests, alarms) =
             (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
 
@@ -141,7 +140,8 @@ impl Member {
             progress,
             watermark,
             commits,
-            checkpointer,
+            read_views,
+            machine,
             keeper,
             digests,
             history,

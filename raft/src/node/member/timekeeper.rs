@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use adapter::command::wall_clock;
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::proposer::Proposer;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
 use crate::time::aligned_tick::beat;
 use crate::time::log_clock::{LogClock, Millis};
 use crate::types::NodeId;

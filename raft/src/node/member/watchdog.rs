@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::replica::Replica;
 use super::resignation::Resignation;
 use crate::consensus::RaftConsensus;
+use crate::election::leadership::Route;
 use crate::election::majority::{self, is_quorum};
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::membership::transfer::{Transfer, is_fit};
 use crate::network::message::StatusReport;
-use crate::network::snapshot::protocol;
 use crate::node::fitness::{
     SLOW_WRITE, STALLED_AFTER, Wait, better_connected, quorum_round_trip, writes_faster,
 };
 use crate::node::reads::applied_index;
-use crate::proposer::Route;
 use crate::read::lease::Lease;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::snapshot::transfer::protocol;
 use crate::types::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(500);

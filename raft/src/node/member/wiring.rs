@@ -18,9 +18,10 @@ use super::comparison::Comparison;
 use super::coordinator::Coordinator;
 use super::disk_watch::DiskWatch;
 use super::introduction::Introducer;
+use super::log_check::Refusal;
 use super::majority::MajorityWatch;
 use super::metrics::Metrics;
-use super::replica::Replica;
+use super::rejoining::Rejoins;
 use super::report::{self, Reporter};
 use super::resignation::Resignation;
 use super::responder::Responder;
@@ -28,26 +29,26 @@ use super::scrub::Scrubber;
 use super::timekeeper::Timekeeper;
 use super::watchdog::Watchdog;
 use super::{Member, pacing, spawn};
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::Progress;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
-use crate::apply::checkpoint::Checkpointer;
+use crate::apply::quarantine::Quarantine;
+use crate::apply::read_view::ReadViews;
 use crate::backup::Backups;
 use crate::consensus::{ConsensusDeps, RaftConsensus};
-use crate::data_dir::data_id::DataId;
-use crate::election::leadership::Leadership;
+use crate::data_id::DataId;
+use crate::election::leadership::{Leadership, Route};
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
+use crate::history::History;
 use crate::integrity::content::Participant;
 use crate::integrity::effects::EffectLog;
 use crate::integrity::guarded::Guarded;
-use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::membership::dead::DeadVoterDetector;
 use crate::membership::manager::ConfigChangeManager;
 use crate::membership::transfer::Transfer;
-use crate::network::commits::Commits;
-use crate::network::matched::Matched;
 use crate::network::message::InitialState;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
@@ -55,17 +56,20 @@ use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
 use crate::node::reads::Reads;
 use crate::node::{retention, upkeep};
+use crate::proposer::Proposer;
 use crate::proposer::limits::limits;
-use crate::proposer::{Proposer, Route};
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::repair::corruption;
-use crate::repair::log_check::Refusal;
-use crate::repair::rejoining::Rejoins;
 use crate::repair::task::Repair;
+use crate::replica::Replica;
+use crate::replication::commits::Commits;
+use crate::replication::matched::Matched;
+use crate::report::alarms::Alarms;
 use crate::report::logger::RaftLogger;
-use crate::state_machine::history::History;
-use crate::state_machine::{AppliedMetadata, Digests, Progress, SnapshotStore};
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::Digests;
+use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
 
@@ -89,7 +93,8 @@ pub(super) struct Components {
     pub(super) progress: watch::Receiver<Progress>,
     pub(super) watermark: Arc<Watermark>,
     pub(super) commits: Arc<Commits>,
-    pub(super) checkpointer: Arc<Checkpointer>,
+    pub(super) read_views: Arc<ReadViews>,
+    pub(super) machine: Arc<Machine>,
     pub(super) keeper: SnapshotStore,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
@@ -182,7 +187,7 @@ impl Components {
             manager,
             changes,
             rejoins,
-            checkpointer: self.checkpointer,
+            read_views: self.read_views,
             keeper: self.keeper,
             digests: self.digests,
             history: self.history,
@@ -220,12 +225,13 @@ impl Components {
         storage: Arc<Guarded>,
     ) -> (Responder, Arc<Repair>) {
         let participant = Arc::new(Participant::new(
-            Arc::clone(&self.checkpointer),
+            Arc::clone(&self.read_views),
             self.keeper.clone(),
             &self.live.load().node.data_dir,
         ));
         let repair = Repair {
             replica: Arc::clone(replica),
+            machine: Arc::clone(&self.machine),
             keeper: self.keeper.clone(),
             participant: Arc::clone(&participant),
         };
@@ -444,7 +450,7 @@ impl Member {
             replica: Arc::clone(&self.replica),
             digests: Arc::clone(&self.digests),
             history: Arc::clone(&self.history),
-            checkpointer: Arc::clone(&self.checkpointer),
+            read_views: Arc::clone(&self.read_views),
             alarms: Arc::clone(&self.alarms),
             refusal: Arc::clone(&self.refusal),
             storage: Arc::clone(&self.responder.storage.storage),

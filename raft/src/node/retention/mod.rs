@@ -16,9 +16,10 @@ use tokio::sync::watch;
 
 pub(super) use self::purge::Members;
 use self::purge::Purger;
+use crate::apply::Progress;
 use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
-use crate::state_machine::{Footprint, Progress, SnapshotStore};
+use crate::snapshot::store::{Footprint, SnapshotStore};
 use crate::time::aligned_tick::beat;
 use crate::types::Raft;
 
@@ -100,7 +101,11 @@ pub(super) async fn bound_log(
         let Ok((compacted, footprint, free_disk)) = measuring.await else { return };
         purger.data_bytes = footprint.newest.bytes;
         let covered = snapshot.and_then(|snapshot| purger.sizes.at(snapshot.index));
-        log.space().next_dump.note_snapshot(footprint, covered.unwrap_or(0));
+        log.space().next_dump.note_snapshot(
+            footprint.newest.bytes,
+            footprint.next_is_checkpoint,
+            covered.unwrap_or(0),
+        );
         let (log_bytes, least) = (log.log_bytes(), config.load().raft.snapshot_log_bytes);
         // A compaction of all files frees nothing while the checkpoint has them.
         let is_obsolete = std::mem::replace(&mut compactions, compacted) != compacted
@@ -138,7 +143,7 @@ pub(super) async fn bound_log(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::files::Usage;
+    use crate::snapshot::files::Usage;
 
     const MB: u64 = 1 << 20;
 

@@ -16,11 +16,11 @@ use tokio::time::Instant;
 use super::LOG_CHECK_INTERVAL;
 use crate::disk_space::Room;
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
-use crate::network::matched::Matched;
 use crate::proposer::throttle::{Cause, Throttle};
+use crate::replication::matched::Matched;
+use crate::report::alarms::{Alarms, Kind};
 use crate::types::{LogId, Raft};
 
 /// A member that is back counts as absent for this long, until replication to it has resumed.

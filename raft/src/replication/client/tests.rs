@@ -6,8 +6,8 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::codec::OVERHEAD;
 use crate::network::credentials::Credentials;
-use crate::network::follower::{APPEND_TIMEOUT, LARGE_PAYLOAD_BYTES, PROBED_PAYLOAD_BYTES};
 use crate::network::mock;
+use crate::replication::follower::{APPEND_TIMEOUT, LARGE_PAYLOAD_BYTES, PROBED_PAYLOAD_BYTES};
 use crate::types::Entry;
 
 #[tokio::test]

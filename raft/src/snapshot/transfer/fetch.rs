@@ -12,19 +12,22 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
 
-use super::Request;
+use super::protocol::{CHUNK_BYTES, MAX_HEAD_BYTES, STALLED_AFTER};
+use crate::applied_metadata::AppliedMetadata;
 use crate::host::{self, blocking_io};
 use crate::network::body::Outgoing;
 use crate::network::pool::{Pool, read_body};
-use crate::network::snapshot::protocol::{CHUNK_BYTES, MAX_HEAD_BYTES, STALLED_AFTER};
 use crate::network::{path, wire};
-use crate::state_machine::files::Files;
-use crate::state_machine::reserve::{Reserve, ReserveCheckingWriter};
-use crate::state_machine::{AppliedMetadata, verified_mark};
+use crate::snapshot::files::Files;
+use crate::snapshot::reserve::{Reserve, ReserveCheckingWriter};
+use crate::snapshot::store::verified_mark;
 use crate::types::SnapshotFile;
 
 /// The pause before a peer that creates a snapshot is asked again.
 const POLL: Duration = Duration::from_millis(200);
+
+/// The variant of [`Request::Fetch`](crate::integrity::Request::Fetch).
+const FETCH: u32 = 3;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -69,7 +72,7 @@ async fn from_peer(
 
 /// Writes the peer's answer to a file, durably. Returns its length.
 async fn download(peer: &Pool, wanted: Wanted, file: &SnapshotFile) -> Result<u64, Error> {
-    let request = peer.send(path::INTEGRITY, wire::encode(&Request::Fetch(wanted)).into());
+    let request = peer.send(path::INTEGRITY, wire::encode(&(FETCH, wanted)).into());
     let (response, _connection) = timeout(STALLED_AFTER, request).await??;
     let (status, mut body) = (response.status(), response.into_body());
     if !status.is_success() {

@@ -23,11 +23,12 @@
 //!
 //! Installation can take long, so the receiver sends a zero byte every second until it is done. In either direction,
 //! ten seconds without a byte therefore mean that the peer has failed.
-//!
-//! The receiver is part of the [server](crate::server).
 
+pub(crate) mod fetch;
 pub(crate) mod protocol;
+pub(crate) mod receive;
 mod send;
+mod spool;
 
 #[cfg(test)]
 pub(crate) use send::PART_BYTES;

@@ -1,7 +1,7 @@
-//! Receives snapshots, one at a time. [`crate::network::snapshot`] describes the protocol.
+//! Receives snapshots, one at a time. [`crate::snapshot::transfer`] describes the protocol.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -12,22 +12,48 @@ use openraft::raft::SnapshotResponse;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::inbound::{Inbound, OtherHistory};
-use super::spool::Spool;
-use crate::health::alarms::{Alarms, Kind};
-use crate::host::{blocking_io, spawn_blocking};
-use crate::network::body::Outgoing;
-use crate::network::snapshot::protocol::{
+use super::protocol::{
     BUSY, DONE, Head, KEEP_ALIVE_INTERVAL, MAX_HEAD_BYTES, Offer, STALLED_AFTER, UNKNOWN_LENGTH,
 };
+use super::spool::Spool;
+use crate::error::OtherHistory;
+use crate::host::{blocking_io, spawn_blocking};
+use crate::network::body::Outgoing;
 use crate::network::wire;
+use crate::report::alarms::{Alarms, Kind};
 use crate::report::logger::RaftLogger;
-use crate::types::{LogId, NodeId, SnapshotFile};
+use crate::snapshot::incoming_files::IncomingFiles;
+use crate::snapshot::store::StoreSnapshotError;
+use crate::task::boxed::Boxed;
+use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
 /// A partial snapshot is discarded after this long without progress.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 /// Health shows a transfer that has lasted this long.
 const SHOWN_AFTER: Duration = Duration::from_secs(2);
+
+/// The node that a leader sends its snapshot to.
+pub(crate) trait Recipient: Send + Sync + 'static {
+    fn raft(&self) -> &Raft;
+    /// The current vote, read without a round trip to openraft's core.
+    fn vote(&self) -> Vote;
+    /// Fails and stops the node if any of the leader's `entries` conflicts with a locally committed entry.
+    fn check_history(
+        &self,
+        leader: Vote,
+        entries: &mut dyn Iterator<Item = LogId>,
+    ) -> Result<(), OtherHistory>;
+    fn alarms(&self) -> &Alarms;
+    /// Creates a file to receive a snapshot into.
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
+    /// Where the files of a checkpoint are received, if the storage can use any.
+    fn incoming_files(&self) -> Option<IncomingFiles>;
+    /// Verifies and stores a received snapshot before it is installed.
+    fn keep_snapshot(
+        &self,
+        file: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>>;
+}
 
 /// Why a snapshot was not received.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +78,7 @@ pub(crate) enum ReceiveError {
 
 impl ReceiveError {
     /// Raises an alarm if this node is at fault.
-    pub(super) fn report(&self, node: &dyn Inbound) {
+    pub(crate) fn report(&self, node: &dyn Recipient) {
         if matches!(self, Self::File(_)) {
             node.alarms().raise(Kind::CatchUpFailed, self);
         }
@@ -102,7 +128,7 @@ impl Receiving {
     pub(crate) async fn offered(
         &self,
         sender: NodeId,
-        node: &dyn Inbound,
+        node: &dyn Recipient,
         Offer { head, format, files }: Offer,
     ) -> Result<Option<Vec<u64>>, ReceiveError> {
         let is_wanted = head.vote >= node.vote() && !self.needs_stream.load(Ordering::Acquire);
@@ -137,7 +163,7 @@ impl Receiving {
     pub(crate) async fn receive(
         &self,
         sender: NodeId,
-        node: &Arc<dyn Inbound>,
+        node: Arc<dyn Recipient>,
         mut body: Incoming,
     ) -> Result<(Outgoing, bool), ReceiveError> {
         let current = node.vote();
@@ -161,7 +187,7 @@ impl Receiving {
         if is_new {
             // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
-            discard_files(&**node).await;
+            discard_files(&*node).await;
             *partial = Some(Partial::new(identity, Spool::of_stream(node.incoming_snapshot()?)));
         }
         if let Some(partial) = partial.as_mut() {
@@ -178,20 +204,23 @@ impl Receiving {
         RaftLogger::of(node.raft()).snapshot_received(head.meta.last_log_id, head.bytes);
         // A new leader may have been elected during the transfer.
         let is_led = head.vote >= node.vote();
-        Ok((install(Arc::clone(node), head, file, Arc::clone(&self.needs_stream)), is_led))
+        Ok((install(node, head, file, Arc::clone(&self.needs_stream)), is_led))
     }
 
     /// Periodically discards an abandoned partial snapshot. Never returns.
-    pub(crate) async fn forget(&self, node: &OnceLock<Arc<dyn Inbound>>) -> std::convert::Infallible {
+    pub(crate) async fn forget<'n>(
+        &self,
+        node: impl Fn() -> Option<&'n dyn Recipient>,
+    ) -> std::convert::Infallible {
         // An earlier process may have left files.
         sleep(KEPT_FOR).await;
         loop {
-            if let Some(node) = node.get()
+            if let Some(node) = node()
                 && let Ok(mut partial) = self.partial.try_lock()
                 && partial.as_ref().is_none_or(|partial| partial.moved.elapsed() > KEPT_FOR)
             {
                 *partial = None;
-                discard_files(&**node).await;
+                discard_files(node).await;
             }
             sleep(KEPT_FOR / 10).await;
         }
@@ -203,7 +232,7 @@ fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
 }
 
 /// Removes the files that have arrived of a checkpoint.
-async fn discard_files(node: &dyn Inbound) {
+async fn discard_files(node: &dyn Recipient) {
     if let Some(incoming) = node.incoming_files() {
         drop(spawn_blocking(move || incoming.discard()).await);
     }
@@ -260,7 +289,7 @@ impl Partial {
 
 /// Stores and installs the snapshot in a task. The returned body carries keep-alive bytes until that finishes.
 fn install(
-    node: Arc<dyn Inbound>,
+    node: Arc<dyn Recipient>,
     head: Head,
     file: Box<SnapshotFile>,
     has_failed: Arc<AtomicBool>,

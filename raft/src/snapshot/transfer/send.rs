@@ -18,15 +18,15 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::super::body::Outgoing;
-use super::super::pool::{CallError, Pool};
-use super::super::{path, wire};
 use super::protocol::{
     BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, Offer, OfferedFile, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::TypeConfig;
 use crate::host::{blocking_io, spawn_blocking};
-use crate::state_machine::{checkpoints, files};
+use crate::network::body::Outgoing;
+use crate::network::pool::{CallError, Pool};
+use crate::network::{path, wire};
+use crate::snapshot::{checkpoints, files};
 use crate::types::{NodeId, SnapshotFile, Vote};
 
 /// The timeout of the request for the resume offset.

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use adapter::durable_file::WriteBack;
 use bytes::Bytes;
 
+use super::protocol::OfferedFile;
 use crate::host::blocking_io;
-use crate::network::snapshot::protocol::OfferedFile;
-use crate::state_machine::incoming_files::IncomingFiles;
-use crate::state_machine::reserve::Reserve;
+use crate::snapshot::incoming_files::IncomingFiles;
+use crate::snapshot::reserve::Reserve;
 use crate::types::SnapshotFile;
 
 enum Target {

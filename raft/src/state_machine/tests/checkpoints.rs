@@ -6,10 +6,10 @@ use adapter::snapshot::survey;
 use rand::{RngCore, SeedableRng};
 
 use super::*;
-use crate::network::snapshot::protocol::{DONE, Head, UNKNOWN_LENGTH};
-use crate::network::snapshot::{PART_BYTES, send};
 use crate::network::{mock, wire};
-use crate::state_machine::checkpoints::{set_cluster_id, stream};
+use crate::snapshot::checkpoints::{set_cluster_id, stream};
+use crate::snapshot::transfer::protocol::{DONE, Head, UNKNOWN_LENGTH};
+use crate::snapshot::transfer::{PART_BYTES, send};
 use crate::types::Vote;
 
 async fn embedded(directory: &Path) -> (Arc<dyn Adapter>, KiwiStateMachine) {
