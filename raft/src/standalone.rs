@@ -23,9 +23,8 @@ use crate::dedup::Ticket;
 use crate::disk_space::{DiskSpace, Room};
 use crate::election::leadership::Route;
 use crate::enrollment::standalone_id;
-use crate::handle::{
-    AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead, ProposeError, ReadError,
-};
+use crate::error::{ProposeError, ReadError};
+use crate::handle::{AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead};
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::upkeep;

@@ -159,9 +159,9 @@ async fn main(
     mut requests: UnboundedReceiver<Request>,
 ) -> std::result::Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let listener = machine.kernel.listen();
-    raft::node::repair_on(&live, || Ok(listener.clone())).await?;
+    raft::node::repair(&live, || Ok(listener.clone())).await?;
     raft::node::claim_data_dir(&live.load())?;
-    let (handle, arrival) = Node::begin(live, Arc::new(Storage::open(machine)?), listener)?;
+    let (handle, arrival) = Node::begin(live, Arc::new(Storage::open(machine)?), listener, None)?;
     published.get_or_init(|| handle.clone());
     tokio::spawn(async move {
         while let Some(request) = requests.recv().await {

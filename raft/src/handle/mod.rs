@@ -3,16 +3,13 @@
 mod admin;
 mod backup;
 mod data;
-mod service;
 
 use std::sync::Arc;
 
 pub use self::admin::AdminService;
 pub use self::backup::BackupService;
 pub use self::data::DataService;
-pub use self::service::Service;
 use crate::applied_metadata::AppliedMetadata;
-pub use crate::error::{ProposeError, ReadError};
 pub use crate::membership::change::{Change, ChangeError};
 use crate::types::NodeId;
 pub use crate::voided::decision::{VoidTarget, Voided};
@@ -27,6 +24,11 @@ pub enum Lead {
     /// The leader is unknown or in doubt, so the command waits here for one.
     Unsure,
 }
+
+/// The three services of a node as one trait object.
+pub trait Service: DataService + AdminService + BackupService {}
+
+impl<T: DataService + AdminService + BackupService> Service for T {}
 
 /// Access to the storage of a cluster member or a standalone node. Cheap to clone.
 pub struct Handle(Arc<dyn Service>);

@@ -55,7 +55,7 @@ pub use crate::enrollment::has_founded;
 use crate::handle::Handle;
 use crate::host::PeerListener;
 use crate::log_store::LogHold;
-pub use crate::repair::corruption::{note_if_corrupt, repair, repair_on};
+pub use crate::repair::corruption::repair;
 pub use crate::repair::refetch::open_storage;
 use crate::start_error::StartError;
 use crate::task::boxed::Boxed;
@@ -64,31 +64,13 @@ use crate::task::boxed::Boxed;
 pub struct Node;
 
 impl Node {
-    /// Starts a member on `adapter`, serving its peers on `raft_listener`. For a node without data, this returns once
-    /// all members are up or a leader has admitted it. A node with neither configured members nor a stored identity
-    /// starts unclustered, and waits to create or join a cluster.
-    pub async fn start(
-        config: impl Into<Live>,
-        adapter: Arc<dyn Adapter>,
-        raft_listener: impl Into<PeerListener>,
-    ) -> Result<Handle, StartError> {
-        let (handle, arrival) = Self::begin(config, adapter, raft_listener)?;
-        arrival.await?;
-        Ok(handle)
-    }
-
-    /// Like [`Self::start`], but returns immediately, so that clients can query the node's status while it starts. Must
-    /// be called inside a tokio runtime.
+    /// Starts a member on `adapter`, serving its peers on `raft_listener`. Returns immediately, so that clients can query
+    /// the node's status while it starts. Must be called inside a tokio runtime.
+    ///
+    /// A node without data arrives once all members are up or a leader has admitted it. A node with neither configured
+    /// members nor a stored identity starts unclustered, and waits to create or join a cluster. With a `hold`, log
+    /// entries stay on disk until it releases them.
     pub fn begin(
-        config: impl Into<Live>,
-        adapter: Arc<dyn Adapter>,
-        raft_listener: impl Into<PeerListener>,
-    ) -> Result<(Handle, Arrival), StartError> {
-        Self::begin_archived(config, adapter, raft_listener, None)
-    }
-
-    /// As [`Self::begin`]. With a `hold`, log entries stay on disk until it releases them.
-    pub fn begin_archived(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
         raft_listener: impl Into<PeerListener>,

@@ -5,7 +5,6 @@
 //! the last copy, and it starts on its files as they are.
 
 use std::io;
-use std::net::TcpListener;
 use std::time::Duration;
 
 use adapter::durable_file;
@@ -24,15 +23,6 @@ const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Whether a node with this configuration can be rebuilt.
 pub(crate) fn is_repairable(config: &ClusterConfig) -> bool {
     config.cluster.enabled && config.cluster.rejoin
-}
-
-/// Schedules a repair for the next start if the error text indicates corruption. A node does this itself from the error
-/// kind; this function is for callers that have only the text.
-pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
-    let signs = ["Corruption:", " is damaged", "holds damaged data"];
-    if signs.iter().any(|sign| error.contains(sign)) && !error.contains("IO error") {
-        note_corrupt(config);
-    }
 }
 
 /// Schedules a repair for the next start if this start failed on a corrupt file.
@@ -66,13 +56,9 @@ pub(crate) fn note(config: &ClusterConfig, members: &[String]) {
     }
 }
 
-/// Replaces a node that has recorded corruption, if its peers agree. To be called before its data is opened.
-pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartError> {
-    repair_on(live, || listener.try_clone().and_then(tokio::net::TcpListener::from_std).map(Into::into)).await
-}
-
-/// As [`repair`]. Calls `listen` only if there is something to repair.
-pub async fn repair_on(
+/// Replaces a node that has recorded corruption, if its peers agree. To be called before its data is opened. Calls
+/// `listen` only if there is something to repair.
+pub async fn repair(
     live: &Live,
     listen: impl FnOnce() -> io::Result<PeerListener>,
 ) -> Result<(), StartError> {

@@ -201,7 +201,8 @@ pub fn start_on(config: &ClusterConfig, storage: Arc<dyn Adapter>) -> Result<Run
                 TcpListener::from_std(listener).ok()
             })
         });
-        Node::start(config, storage, listener).await
+        let (handle, arrival) = Node::begin(config, storage, listener, None)?;
+        arrival.await.map(|()| handle)
     });
     match handle {
         Ok(handle) => Ok(Running { runtime, handle }),
