@@ -128,7 +128,7 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
     // A caller without the secret ignores the listener's proof and continues with a guessed key.
     let (mut near, far) = duplex(4096);
     let stranger = async {
-        let hello = Hello { versions: Versions { oldest: 1, newest: 1 }, nonce: [7; 32] };
+        let hello = Hello { versions: Versions::spoken(), nonce: [7; 32] };
         near.write_all(&hello.encode()).await.unwrap();
         let challenge = Challenge::read(&mut near).await.unwrap();
         frame::read_tag(&mut near).await.unwrap();
