@@ -1,4 +1,4 @@
-//! Errors of writes and of read barriers.
+//! Errors of writes, of read barriers and of a leader's requests.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub enum ProposeError {
     /// Rejected: this node is joining a cluster.
     #[error("no Raft cluster (joining now)")]
     Joining,
+    /// Rejected: this node has not applied a cluster version at which it serves clients.
+    #[error("Raft module is loading data")]
+    Loading,
 }
 
 /// Why a read barrier failed.
@@ -49,4 +52,17 @@ pub enum ReadError {
     /// This node did not apply the read's index in time because of a long-running command.
     #[error("this node is busy applying a long command")]
     Busy,
+    /// This node has not applied a cluster version at which it serves clients.
+    #[error("Raft module is loading data")]
+    Loading,
 }
+
+/// This node has lost acknowledged log entries, and has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node lacks log entries that it has acknowledged: it has stopped")]
+pub(crate) struct ShorterLog;
+
+/// This node has committed different entries than the leader, and has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node has committed different entries than the leader: it has stopped")]
+pub(crate) struct OtherHistory;

@@ -7,6 +7,7 @@ use checker::failure::Result;
 use conf::{ClusterConfig, Live, Member};
 use raft::boxed::Boxed;
 use raft::host::{self, Host};
+use raft::log_store::simulated;
 use raft::{Handle, Node};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -146,7 +147,8 @@ impl Process {
 
     fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
         let _span = tracing::info_span!("", machine = self.host.machine.slot + 1).entered();
-        host::enter(Arc::clone(&self.host) as Arc<dyn Host>, work)
+        let host = &self.host;
+        host::enter(Arc::clone(host) as Arc<dyn Host>, || simulated::enter(Arc::clone(host) as _, work))
     }
 }
 
@@ -157,9 +159,9 @@ async fn main(
     mut requests: UnboundedReceiver<Request>,
 ) -> std::result::Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let listener = machine.kernel.listen();
-    raft::node::repair_on(&live, || Ok(listener.clone())).await?;
+    raft::node::repair(&live, || Ok(listener.clone())).await?;
     raft::node::claim_data_dir(&live.load())?;
-    let (handle, arrival) = Node::begin(live, Arc::new(Storage::open(machine)?), listener)?;
+    let (handle, arrival) = Node::begin(live, Arc::new(Storage::open(machine)?), listener, None)?;
     published.get_or_init(|| handle.clone());
     tokio::spawn(async move {
         while let Some(request) = requests.recv().await {

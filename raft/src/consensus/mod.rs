@@ -5,6 +5,8 @@
 //! | this one | single-entry batches and forwarding |
 //! | [`upload`] | oversized batches, proposed in chunks |
 
+#[cfg(test)]
+pub(crate) mod silent_peers;
 mod upload;
 
 use std::pin::pin;
@@ -14,26 +16,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use adapter::{Adapter, Batch, CommandBuffer};
 use conf::Live;
 use openraft::error::ClientWriteError;
-use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
 use tokio::time::error::Elapsed;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
+use crate::apply::Progress;
 use crate::apply::applying::{self, Applying};
 use crate::apply::awaited::Awaited;
-use crate::apply::committed::Committed;
+use crate::apply::quarantine::Quarantine;
+use crate::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::disk_space::Room;
-use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
+use crate::election::leadership::{Leadership, Route, StaleLeaderTimeouts};
 use crate::election::majority;
 use crate::error::ProposeError;
 use crate::host;
-use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::network::message::Proposed;
-use crate::network::path;
 use crate::network::pool::CallError;
-use crate::network::wire;
-use crate::proposer::{Consensus, LARGE, Outcome, Route, allowance};
+use crate::network::{path, wire};
+use crate::proposer::{Consensus, LARGE, Outcome, allowance};
 use crate::read::lease::Lease;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
@@ -57,6 +59,7 @@ pub(crate) struct ConsensusDeps {
     pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) busy: Arc<Applying>,
     pub(crate) awaited: Arc<Awaited>,
+    pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) log: LogStore,
     pub(crate) lease: Arc<Lease>,
     pub(crate) clock: Arc<LogClock>,
@@ -154,6 +157,7 @@ impl RaftConsensus {
 impl Consensus for RaftConsensus {
     fn route(&self) -> Route {
         match self.leadership.route() {
+            _ if self.means.progress.borrow().is_loading() => Route::Nowhere,
             Route::Here if !majority::is_heard(&self.leadership, &self.means.lease) => Route::Nowhere,
             Route::Here if !self.means.clock.may_propose() => Route::Nowhere,
             Route::Here if self.means.quarantine.is_suspended() => Route::Nowhere,
@@ -186,7 +190,7 @@ impl Consensus for RaftConsensus {
         let label = encode_label(groups, tickets);
         let patience = groups.iter().map(allowance).sum();
         let is_large = groups.iter().map(|group| group.bytes().len()).sum::<usize>() > LARGE;
-        if (is_large || matches!(groups, [alone] if self.is_long(alone))) && self.may_upload() {
+        if is_large || matches!(groups, [alone] if self.is_long(alone)) {
             return self.upload(groups, label, patience).await;
         }
         let batch = match label {
@@ -246,6 +250,7 @@ fn outcome(answer: Result<Committed, ProposeError>) -> Outcome {
             ProposeError::NoLeader
             | ProposeError::NoCluster
             | ProposeError::Joining
+            | ProposeError::Loading
             | ProposeError::Busy
             | ProposeError::ShuttingDown,
         ) => Outcome::NotDone,

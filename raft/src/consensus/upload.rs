@@ -8,11 +8,10 @@ use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Duration, sleep};
 
 use super::RaftConsensus;
-use crate::host;
-use crate::proposer::{Outcome, Route};
-use crate::state_machine::AppliedMetadata;
+use crate::election::leadership::Route;
+use crate::proposer::Outcome;
 use crate::task::boxed::Boxed;
-use crate::version;
+use crate::{host, version};
 
 /// The chunk size in bytes, small enough for every node to persist quickly.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -73,12 +72,6 @@ impl RaftConsensus {
             Outcome::Done(done) if done.replies.is_empty() => Outcome::NotDone,
             outcome => outcome,
         }
-    }
-
-    /// Whether the cluster version supports chunked uploads.
-    pub(super) fn may_upload(&self) -> bool {
-        AppliedMetadata::of(&self.means.adapter.applied().position)
-            .is_ok_and(|mark| mark.version >= version::WITH_CHUNKS)
     }
 
     /// Tells the nodes to discard the chunks of an upload. After a leader change they do so on their own.

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ticket::Ticket;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::host;
-use crate::version::WITH_TICKETS;
 
 /// The maximum number of abandoned tickets whose late replies are still delivered.
 const MAX_LATE: usize = 1 << 16;
@@ -20,8 +19,7 @@ pub(crate) struct Outstanding {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The cluster version and the log index of the local storage.
-    version: u16,
+    /// The log index of the local storage.
     applied: u64,
     /// The highest index that a leader has reported for a skipped group.
     reported: u64,
@@ -61,22 +59,18 @@ impl Default for Outstanding {
 }
 
 impl Outstanding {
-    /// Issues a ticket, if the cluster version has them.
-    pub(crate) fn issue(self: &Arc<Self>) -> Option<Claim> {
+    /// Issues a ticket.
+    pub(crate) fn issue(self: &Arc<Self>) -> Claim {
         let mut state = self.lock();
-        if state.version < WITH_TICKETS {
-            return None;
-        }
         let (floor, since) = (state.floor, state.applied.max(state.reported));
         let ticket = Ticket { origin: self.origin, sequence: floor + state.slots.len() as u64, floor, since };
         state.slots.push_back(Slot::Pending);
-        Some(Claim { ticket, outstanding: Arc::clone(self) })
+        Claim { ticket, outstanding: Arc::clone(self) }
     }
 
     /// Records the position of the local storage. All replies up to it have been delivered.
-    pub(crate) fn reached(&self, index: u64, version: u16) {
-        let mut state = self.lock();
-        (state.applied, state.version) = (index, version);
+    pub(crate) fn reached(&self, index: u64) {
+        self.lock().applied = index;
     }
 
     /// Whether this process issued the ticket.
@@ -162,9 +156,8 @@ mod tests {
     #[test]
     fn late_replies_are_delivered_up_to_the_limit() {
         let outstanding = Arc::<Outstanding>::default();
-        outstanding.reached(1, WITH_TICKETS);
         let abandon = |count| {
-            let (claim, (late, replies)) = (outstanding.issue().unwrap(), tokio::sync::oneshot::channel());
+            let (claim, (late, replies)) = (outstanding.issue(), tokio::sync::oneshot::channel());
             let ticket = claim.ticket;
             claim.abandon(late);
             (count, ticket, replies)

@@ -5,7 +5,7 @@ use crate::membership::change::{Change, ChangeError};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
-use crate::voiding::decision::{VoidTarget, Voided};
+use crate::voided::decision::{VoidTarget, Voided};
 
 /// Reports status, and changes the membership, the leader and the cluster version.
 ///
@@ -70,10 +70,6 @@ pub trait AdminService: Send + Sync + 'static {
     /// Raises the cluster version to the newest that this binary supports, if all members support it. Returns the
     /// cluster version. Works on any node.
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
-
-    /// Immediately raises the version of a cluster that this node has just founded. Otherwise a new cluster does so
-    /// shortly after its first election.
-    fn finalize_new(&self) -> Boxed<'_, ()>;
 
     /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.
     fn shutdown(&self) -> Boxed<'_, ()>;

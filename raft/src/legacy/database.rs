@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 
 use super::journal;
 use crate::codec::decode_entry;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::OpenError;
 use crate::log_store::segments::State;
 use crate::types::Entry;
@@ -55,8 +55,14 @@ impl Database {
     pub(super) fn create_empty(path: &Path, data: DataId) -> Result<(), OpenError> {
         let database = Self::open(path)?;
         let (mut batch, mut synced) = (WriteBatch::default(), WriteOptions::default());
-        for (key, value) in [("format", postcard::to_stdvec(&WITH_SEGMENTS)), ("data", postcard::to_stdvec(&data))] {
-            batch.put_cf(database.family(META)?, key, value.map_err(|error| OpenError::damaged(path, error))?);
+        for (key, value) in
+            [("format", postcard::to_stdvec(&WITH_SEGMENTS)), ("data", postcard::to_stdvec(&data))]
+        {
+            batch.put_cf(
+                database.family(META)?,
+                key,
+                value.map_err(|error| OpenError::damaged(path, error))?,
+            );
         }
         synced.set_sync(true);
         database.db.write_opt(batch, &synced).map_err(|error| failed(path, &error))
@@ -64,7 +70,8 @@ impl Database {
 
     /// Reads a value of `meta`.
     pub(super) fn meta<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, OpenError> {
-        let value = self.db.get_pinned_cf(self.family(META)?, key).map_err(|error| failed(&self.path, &error))?;
+        let value =
+            self.db.get_pinned_cf(self.family(META)?, key).map_err(|error| failed(&self.path, &error))?;
         let malformed = |error| OpenError::damaged(&self.path, format!("`{key}` is malformed: {error}"));
         value.map(|value| postcard::from_bytes(&value).map_err(malformed)).transpose()
     }
@@ -74,7 +81,9 @@ impl Database {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         journal::replay(&self.path, data, |batch| {
-            self.db.write_opt(WriteBatch::from_data(batch), &options).map_err(|error| failed(&self.path, &error))
+            self.db
+                .write_opt(WriteBatch::from_data(batch), &options)
+                .map_err(|error| failed(&self.path, &error))
         })
     }
 
@@ -106,7 +115,8 @@ impl Database {
     fn decode(&self, item: Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>) -> Result<Entry, OpenError> {
         let (key, frame) = item.map_err(|error| failed(&self.path, &error))?;
         let damaged = |reason: String| OpenError::damaged(&self.path, reason);
-        let key = <[u8; 8]>::try_from(&*key).map_err(|_| damaged("an entry's key is malformed".to_owned()))?;
+        let key =
+            <[u8; 8]>::try_from(&*key).map_err(|_| damaged("an entry's key is malformed".to_owned()))?;
         let index = u64::from_be_bytes(key);
         match decode_entry(&mut Bytes::from(frame)) {
             Ok(entry) if entry.log_id.index == index => Ok(entry),

@@ -15,7 +15,7 @@ use std::path::Path;
 
 use bytes::Buf;
 
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::OpenError;
 
 const FIRST_RECORD: usize = 4096;
@@ -49,9 +49,10 @@ impl JournalFile {
         let Some(crc) = rest.first_chunk().filter(|_| header.iter().any(|byte| *byte != 0)) else {
             return Ok(None);
         };
-        let fields = header.strip_prefix(b"KRJL\x01\0\0\0").filter(|_| *crc == crc32c::crc32c(header).to_le_bytes());
-        let mut fields =
-            fields.ok_or_else(|| OpenError::damaged(directory, format!("the header of {name} is damaged")))?;
+        let fields =
+            header.strip_prefix(b"KRJL\x01\0\0\0").filter(|_| *crc == crc32c::crc32c(header).to_le_bytes());
+        let mut fields = fields
+            .ok_or_else(|| OpenError::damaged(directory, format!("the header of {name} is damaged")))?;
         let found = DataId(fields.get_u128_le());
         if found != expected {
             return Err(OpenError::Foreign { path: directory.to_owned(), found: Some(found), expected });
@@ -67,7 +68,11 @@ impl JournalFile {
         let content = rest.get(..fields.get_u32_le() as usize)?;
         let (number, synced, crc) = (fields.get_u64_le(), fields.get_u64_le(), fields.get_u32_le());
         let covered = [&data.0.to_le_bytes(), &head[..HEAD_BYTES - 4], content];
-        (covered.into_iter().fold(0, crc32c::crc32c_append) == crc).then_some(Record { number, synced, content })
+        (covered.into_iter().fold(0, crc32c::crc32c_append) == crc).then_some(Record {
+            number,
+            synced,
+            content,
+        })
     }
 }
 
@@ -77,7 +82,8 @@ pub(super) fn replay(
     data: DataId,
     mut each: impl FnMut(&[u8]) -> Result<(), OpenError>,
 ) -> Result<(), OpenError> {
-    let damaged = |number: u64| OpenError::damaged(directory, format!("record {number:#x} of its journal is damaged"));
+    let damaged =
+        |number: u64| OpenError::damaged(directory, format!("record {number:#x} of its journal is damaged"));
     let mut files = Vec::new();
     for name in ["journal-0", "journal-1"] {
         files.extend(JournalFile::read(directory, name, data)?);

@@ -17,7 +17,7 @@ use adapter::{durable_file, failpoint};
 use conf::Durability;
 
 use super::database::{Database, WITH_JOURNAL, WITH_SEGMENTS};
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::host;
 use crate::log_store::device::Change;
 use crate::log_store::segments::{self, Index, Segments, State};
@@ -144,11 +144,14 @@ impl<'a> OldLog<'a> {
         let (start, end) = (self.state.start(), self.state.end);
         let unsynced = Options { durability: Durability::OsCache, ..options.clone() };
         let empty = State { end: start, ..self.state };
-        let mut new = Segments::create(directory, Arc::default(), self.data, empty, &unsynced).map_err(failed)?;
+        let mut new =
+            Segments::create(directory, Arc::default(), self.data, empty, &unsynced).map_err(failed)?;
         let mut append = |entries: &[Entry]| new.write(&[Change::Append(entries)], false).map_err(failed);
         let read = |from: u64| {
             let direct = options.durability == Durability::Fsync;
-            self.segments.read(from..end, READ_BYTES, direct).map_err(|error| OpenError::from_disk(self.path, &error))
+            self.segments
+                .read(from..end, READ_BYTES, direct)
+                .map_err(|error| OpenError::from_disk(self.path, &error))
         };
         let mut entries = read(start)?;
         for entry in self.database.entries(start..entries.first().map_or(end, |first| first.log_id.index))? {

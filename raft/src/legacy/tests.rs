@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use super::database::{Database, FAMILIES};
 use super::open_log;
 use crate::codec::encode_entry;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::log_store::device::Change;
 use crate::log_store::segments::{Segments, State};
 use crate::log_store::{LogStore, OpenError, Options};
@@ -34,7 +34,8 @@ fn id(term: u64, index: u64) -> LogId {
 }
 
 fn entries(term: u64, indexes: RangeInclusive<u64>) -> Vec<Entry> {
-    let payload = |index| EntryPayload::Normal(adapter::Batch::piece(1, 1 << 30, index, &[index as u8; 9000]));
+    let payload =
+        |index| EntryPayload::Normal(adapter::Batch::piece(1, 1 << 30, index, &[index as u8; 9000]));
     indexes.map(|index| Entry { log_id: id(term, index), payload: payload(index) }).collect()
 }
 
@@ -49,7 +50,8 @@ impl Old {
         let (directory, mut options) = (tempfile::tempdir().unwrap(), rocksdb::Options::default());
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        let old = Self { db: DB::open_cf(&options, directory.path().join("log"), FAMILIES).unwrap(), directory };
+        let old =
+            Self { db: DB::open_cf(&options, directory.path().join("log"), FAMILIES).unwrap(), directory };
         old.set("format", &format);
         if format > 1 {
             old.set("data", &DATA);
@@ -89,7 +91,9 @@ impl Old {
         for entry in entries {
             let (number, batch) = (entry.log_id.index, self.batch(std::slice::from_ref(entry)));
             let mut head = [&b"KRjr"[..], &(batch.data().len() as u32).to_le_bytes()].concat();
-            head.extend([number, if is_synced { number - 1 } else { 0 }].into_iter().flat_map(u64::to_le_bytes));
+            head.extend(
+                [number, if is_synced { number - 1 } else { 0 }].into_iter().flat_map(u64::to_le_bytes),
+            );
             let crc = crc32c::crc32c(&[&DATA.0.to_le_bytes(), &head[..], batch.data()].concat());
             file.extend([&head[..], &crc.to_le_bytes(), batch.data()].concat());
             file.resize(file.len().next_multiple_of(8), 0);
@@ -152,7 +156,8 @@ async fn segments_continue_the_database_and_override_it() {
 fn segments_without_the_database_that_held_their_first_entries_are_refused() {
     let old = Old::new(4);
     old.append(&entries(1, 0..=10));
-    Segments::create(&old.path(), Arc::default(), DATA, State { end: 11, ..State::default() }, &options()).unwrap();
+    Segments::create(&old.path(), Arc::default(), DATA, State { end: 11, ..State::default() }, &options())
+        .unwrap();
     let directory = old.close();
     fs::remove_file(directory.path().join("log/CURRENT")).unwrap();
     assert!(refusal(directory.path()).contains("its first entries are missing"));
@@ -176,7 +181,9 @@ async fn the_journal_is_replayed_up_to_a_torn_record_and_refused_at_a_corrupt_on
     assert!(refusal(corrupt.path()).contains("record 0x8 of its journal is damaged"));
     let recovered = open_log(corrupt.path(), Options { accepts_losses: true, ..options() }).unwrap();
     assert_eq!(recovered.last_log_id(), Some(id(1, 7)));
-    assert!(refusal(with_journal(true, &|file| file[9] ^= 1).path()).contains("header of journal-0 is damaged"));
+    assert!(
+        refusal(with_journal(true, &|file| file[9] ^= 1).path()).contains("header of journal-0 is damaged")
+    );
     // A part of a header counts as no file.
     for length in [0, 1, 48, 51] {
         assert!(content(with_journal(true, &|file| file.truncate(length)).path()).await == entries(1, 0..=6));

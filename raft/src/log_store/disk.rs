@@ -15,7 +15,7 @@ use super::device::{Change, Device, DiskError, DiskResult, Recovered};
 use super::error::OpenError;
 use super::options::Options;
 use super::segments::{self, Index, Loaded, Segments, State};
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::types::Entry;
 
 pub(crate) const LOCK_FILE: &str = "segments.lock";
@@ -112,10 +112,13 @@ impl Device for Disk {
         let Target::Unclaimed(loaded) = &mut *target else { return Ok(()) };
         let segments = match loaded.take() {
             Some(loaded) => Segments::resume(&self.path, *loaded, &self.options),
-            None => Segments::create(&self.path, Arc::clone(&self.index), data, State::default(), &self.options),
+            None => {
+                Segments::create(&self.path, Arc::clone(&self.index), data, State::default(), &self.options)
+            }
         };
         *target = Target::Failed;
-        *target = Target::Segments(Box::new(segments.map_err(|error| OpenError::from_io(&self.path, &error))?));
+        *target =
+            Target::Segments(Box::new(segments.map_err(|error| OpenError::from_io(&self.path, &error))?));
         Ok(())
     }
 

@@ -17,6 +17,7 @@
 //! | [`durable`] | publishes the durable index |
 //! | [`writer`], [`queue`] | group commit on the writer thread |
 //! | [`reader`] | reads entries from memory or disk |
+//! | [`simulated`] | opens the log on a simulated host |
 //! | [`timing`] | latency metrics |
 //! | [`error`] | errors from opening the log |
 //!
@@ -50,6 +51,7 @@ mod options;
 mod queue;
 mod reader;
 pub(crate) mod segments;
+pub mod simulated;
 mod timing;
 mod window;
 mod writer;
@@ -80,11 +82,10 @@ use self::hold::Postponed;
 use self::timing::Timing;
 use self::window::Window;
 use self::writer::{Done, Job, Writer};
-use crate::TypeConfig;
-use crate::data_dir::data_id::DataId;
+use crate::data_id::DataId;
 use crate::disk_space::DiskSpace;
-use crate::host;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
+use crate::{TypeConfig, host};
 use adapter::durable_file;
 
 /// The Raft log. Clones are cheap and share the same log. It is flushed and closed when the last clone and the last
@@ -100,7 +101,7 @@ impl LogStore {
     /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the newest segment.
     pub fn open(data_dir: &Path, options: Options) -> Result<Self, OpenError> {
         let path = directory(data_dir);
-        let (disk, recovered) = match host::simulated() {
+        let (disk, recovered) = match simulated::host() {
             Some(host) => host.open_log(&path)?,
             None => Disk::open(&path, &options).map(|(disk, recovered)| (Box::new(disk) as _, recovered))?,
         };

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use adapter::{Adapter, Batch};
@@ -16,11 +15,11 @@ use super::change::{Change, ChangeError, View};
 use super::dead::{DeadVoterDetector, Declared};
 use super::plan::{self, Action};
 use super::transfer::{Transfer, TransferMode};
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::Progress;
 use crate::consensus::RaftConsensus;
 use crate::discovery::roll::ResolvedSeeds;
-use crate::election::leadership::Leadership;
-use crate::proposer::Route;
-use crate::state_machine::{AppliedMetadata, Progress};
+use crate::election::leadership::{Leadership, Route};
 use crate::types::{NodeId, Peer, Raft, TargetRole};
 use crate::version;
 
@@ -47,9 +46,6 @@ pub(crate) struct ConfigChangeManager {
     /// Held while a change is checked and committed, and during each step.
     pub(crate) turn: Mutex<()>,
     pub(crate) nudged: Notify,
-    /// The cluster is being formed. It has no data that an older release must read, so it starts at the newest version
-    /// that its members support.
-    pub(crate) is_new: AtomicBool,
 }
 
 impl ConfigChangeManager {
@@ -110,19 +106,22 @@ impl ConfigChangeManager {
     /// Reconciles members with their target roles whenever this node is the leader. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut caught_up = BTreeSet::new();
-        let mut pause = RECONCILE_INTERVAL;
+        let (mut pause, mut progress) = (RECONCILE_INTERVAL, self.progress.clone());
         loop {
+            let is_loading = progress.borrow_and_update().is_loading();
             tokio::select! {
+                Ok(()) = progress.changed(), if is_loading => {}
                 () = self.nudged.notified() => {}
                 () = sleep(pause) => {}
             }
-            pause = if self.is_new.load(Ordering::Relaxed) { RECONCILE_INTERVAL } else { IDLE };
+            pause = if is_loading { RECONCILE_INTERVAL } else { IDLE };
             if self.leadership.route() != Route::Here || !self.has_applied_its_term() {
                 caught_up.clear();
                 continue;
             }
-            if self.is_new.load(Ordering::Relaxed) && self.finalize().await.is_ok() {
-                self.is_new.store(false, Ordering::Relaxed);
+            if is_loading && let Err(error) = self.raise_if_below(version::PREVIOUS).await {
+                tracing::warn!(node = self.id, %error, "the cluster serves no client until its version is raised");
+                pause = IDLE;
             }
             if let Some(id) = self.find_dead().await {
                 let change = Change::Remove { id, force: false };
@@ -246,33 +245,21 @@ impl ConfigChangeManager {
     /// Raises the cluster version to this binary's newest, if every member supports it. Returns the cluster version.
     /// Leader only.
     pub(crate) async fn finalize(&self) -> Result<u16, ChangeError> {
+        self.raise_if_below(version::newest()).await
+    }
+
+    /// The cluster's version is known only once this leader has replayed its log, so it is compared here.
+    async fn raise_if_below(&self, sufficient: u16) -> Result<u16, ChangeError> {
         let deadline = Instant::now() + self.timeout();
         // The lock keeps a node from joining without having its version checked.
         let _turn = tokio::time::timeout_at(deadline, self.turn.lock()).await.map_err(|_| busy())?;
-        let (version, newest) = (self.mark(deadline).await?.version, version::newest());
-        if version >= newest {
+        let version = self.mark(deadline).await?.version;
+        if version >= sufficient {
             return Ok(version);
         }
-        let known = self.leadership.newest_versions().await;
-        for (id, peer) in self.members().nodes().filter(|(id, _)| **id != self.id) {
-            match known.get(id) {
-                Some(known) if *known >= newest => {}
-                Some(known) => {
-                    return Err(ChangeError::Refused(format!(
-                        "node {id} at {} supports cluster versions up to {known}, not {newest}: upgrade it \
-                         first",
-                        peer.raft
-                    )));
-                }
-                None => {
-                    return Err(ChangeError::Refused(format!(
-                        "node {id} at {} does not report its supported versions: start it, or remove it \
-                         first",
-                        peer.raft
-                    )));
-                }
-            }
-        }
+        let (known, members) = (self.leadership.newest_versions().await, self.members());
+        let supported = members.nodes().map(|(id, peer)| (*id, &*peer.raft, known.get(id).copied()));
+        let newest = version::next(version, version::newest(), supported).map_err(ChangeError::Refused)?;
         match timeout(self.timeout(), self.raft.client_write(Batch::raise(newest))).await {
             Ok(Ok(_)) => {
                 tracing::info!(node = self.id, from = version, to = newest, "the cluster version was raised");

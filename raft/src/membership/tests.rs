@@ -15,9 +15,9 @@ use super::change::ChangeError;
 use super::dead::DeadVoterDetector;
 use super::manager::ConfigChangeManager;
 use super::transfer::Transfer;
+use crate::consensus::silent_peers::SilentPeersLeader;
 use crate::proposer::Proposer;
 use crate::proposer::limits::limits;
-use crate::silent_peers::SilentPeersLeader;
 use crate::types::{Peer, TargetRole};
 
 fn manager(leader: &SilentPeersLeader) -> ConfigChangeManager {
@@ -37,7 +37,6 @@ fn manager(leader: &SilentPeersLeader) -> ConfigChangeManager {
         dead: DeadVoterDetector::new(leader.config.clone()),
         turn: tokio::sync::Mutex::default(),
         nudged: tokio::sync::Notify::new(),
-        is_new: false.into(),
     }
 }
 

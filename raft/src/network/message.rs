@@ -8,8 +8,8 @@ use std::time::Duration;
 use adapter::CommandBuffer;
 use serde::{Deserialize, Serialize};
 
-use crate::apply::committed::Committed;
-use crate::data_dir::data_id::DataId;
+use crate::committed::Committed;
+use crate::data_id::DataId;
 use crate::dedup::Ticket;
 use crate::error::ProposeError;
 use crate::read::index::Refused;
@@ -27,9 +27,9 @@ pub(crate) struct StatusReport {
     pub(crate) leads: bool,
     /// Whether this leader knows that the requester was removed from the cluster.
     pub(crate) removed: bool,
-    /// None from earlier versions.
+    /// It travels [after the report](super::wire).
     #[serde(skip)]
-    pub(crate) pace: Option<Pace>,
+    pub(crate) pace: Pace,
 }
 
 /// How fast a node works, for others to compare themselves with.

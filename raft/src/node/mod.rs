@@ -3,11 +3,9 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | [`lifecycle`] | a node's lifecycle until it is a running member |
-//! | [`enrollment`] | the node's id and cluster at startup |
 //! | [`assembly`] | forms a cluster from nodes with identical configurations |
 //! | [`opening`] | opens the log and the storage, and checks that they match |
 //! | [`bootstrap`] | admits a node with an empty log |
-//! | [`founding`] | tracks whether a new cluster has reached the newest version |
 //! | [`member`] | the parts of a running member, and request dispatch |
 //! | [`campaign`] | the election timer and pre-vote |
 //! | [`fitness`] | detects a disk, storage or links much slower than the peers' |
@@ -18,9 +16,9 @@
 //! | [`retention`] | snapshot and log purge policy |
 //! | [`upkeep`] | background tasks |
 //! | [`measures`] | event counters |
-//! | [`error`] | startup errors |
+//! | [`claim`] | the node's id and cluster at startup |
 //!
-//! [`Node::begin`] reads the node's [`enrollment`]. Its [`lifecycle`] then opens its data, checks it with its
+//! [`Node::begin`] reads the node's [enrollment](crate::enrollment). Its [`lifecycle`] then opens its data, checks it with its
 //! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
 //! [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
 
@@ -29,11 +27,9 @@ mod assembly;
 mod backlog;
 pub(crate) mod bootstrap;
 pub(crate) mod campaign;
-pub(crate) mod enrollment;
-pub(crate) mod error;
+mod claim;
 mod events;
 mod fitness;
-pub(crate) mod founding;
 mod lifecycle;
 mod measures;
 pub(crate) mod member;
@@ -50,46 +46,29 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::assembly::removal::retire_if_removed;
 pub use self::assembly::survey::finds_cluster;
-pub use self::enrollment::{claim_data_dir, has_founded};
-pub use self::error::StartError;
+pub use self::claim::claim_data_dir;
 use self::lifecycle::NodeLifecycle;
 use crate::backup::Backups;
+pub use crate::enrollment::has_founded;
 use crate::handle::Handle;
 use crate::host::PeerListener;
 use crate::log_store::LogHold;
-pub use crate::repair::corruption::{note_if_corrupt, repair, repair_on};
+pub use crate::repair::corruption::repair;
 pub use crate::repair::refetch::open_storage;
+use crate::start_error::StartError;
 use crate::task::boxed::Boxed;
 
 /// A member of a cluster.
 pub struct Node;
 
 impl Node {
-    /// Starts a member on `adapter`, serving its peers on `raft_listener`. For a node without data, this returns once
-    /// all members are up or a leader has admitted it. A node with neither configured members nor a stored identity
-    /// starts unclustered, and waits to create or join a cluster.
-    pub async fn start(
-        config: impl Into<Live>,
-        adapter: Arc<dyn Adapter>,
-        raft_listener: impl Into<PeerListener>,
-    ) -> Result<Handle, StartError> {
-        let (handle, arrival) = Self::begin(config, adapter, raft_listener)?;
-        arrival.await?;
-        Ok(handle)
-    }
-
-    /// Like [`Self::start`], but returns immediately, so that clients can query the node's status while it starts. Must
-    /// be called inside a tokio runtime.
+    /// Starts a member on `adapter`, serving its peers on `raft_listener`. Returns immediately, so that clients can query
+    /// the node's status while it starts. Must be called inside a tokio runtime.
+    ///
+    /// A node without data arrives once all members are up or a leader has admitted it. A node with neither configured
+    /// members nor a stored identity starts unclustered, and waits to create or join a cluster. With a `hold`, log
+    /// entries stay on disk until it releases them.
     pub fn begin(
-        config: impl Into<Live>,
-        adapter: Arc<dyn Adapter>,
-        raft_listener: impl Into<PeerListener>,
-    ) -> Result<(Handle, Arrival), StartError> {
-        Self::begin_archived(config, adapter, raft_listener, None)
-    }
-
-    /// As [`Self::begin`]. With a `hold`, log entries stay on disk until it releases them.
-    pub fn begin_archived(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
         raft_listener: impl Into<PeerListener>,
@@ -97,7 +76,7 @@ impl Node {
     ) -> Result<(Handle, Arrival), StartError> {
         let (live, raft_listener) = (config.into(), raft_listener.into());
         let backups = Backups::archiving(&live.load().node.data_dir, hold);
-        let enrolled = enrollment::find(&live.load())?;
+        let enrolled = claim::find(&live.load())?;
         Ok(match enrolled {
             Some(enrollment) => {
                 let (node, task) = NodeLifecycle::arrive(live, enrollment, adapter, raft_listener, backups);

@@ -8,17 +8,18 @@ use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
 use super::bootstrap::{Admission, AdmissionCheck, Newcomer};
-use super::enrollment::EnrollmentKind;
-use super::error::StartError;
-use crate::data_dir::identity::{self, Identity};
+use crate::enrollment::{EnrollmentKind, known_members};
 use crate::host;
+use crate::identity::{self, Identity};
+use crate::legacy;
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
 use crate::network::peers::Peers;
-use crate::repair::rejoin::Returning;
+use crate::repair::older_copy::Returning;
 use crate::repair::{conflict, corruption, divergence, refetch, refusal};
+use crate::start_error::StartError;
 use crate::state_machine::KiwiStateMachine;
-use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
+use crate::types::{LogId, Members, NodeId, StoredMembership, Vote, index_after};
 use crate::voiding::Voiding;
 
 /// A member's opened log and state machine.
@@ -151,21 +152,6 @@ impl Opened {
     }
 }
 
-/// The members at `applied` and those that the log names after it, or else the configured ones.
-pub(crate) async fn known_members(
-    log: &LogStore,
-    applied: Option<LogId>,
-    membership: &StoredMembership,
-    how: &EnrollmentKind,
-) -> Result<Members, StartError> {
-    let newest = log.reader().last_membership(index_after(applied)..index_after(log.last_log_id())).await;
-    let newest = newest.map_err(StartError::raft)?;
-    let memberships = [Some(membership.membership()), newest.as_ref()];
-    let nodes = memberships.into_iter().flatten().flat_map(|membership| membership.nodes());
-    let members: Members = nodes.map(|(id, peer)| (*id, peer.clone())).collect();
-    Ok(if members.is_empty() { how.members().cloned().unwrap_or_default() } else { members })
-}
-
 /// Opens the state machine, and checks that the log continues from it.
 async fn open_state_machine(
     adapter: &Arc<dyn Adapter>,
@@ -183,17 +169,13 @@ async fn open_state_machine(
     Ok(state_machine)
 }
 
-pub(crate) fn index_after(id: Option<LogId>) -> u64 {
-    id.map_or(0, |id| id.index + 1)
-}
-
 /// Opens the log that the identity names, or records the log's id in an identity that has none. Also returns the
 /// original identity, and whether the log is new or indistinguishable from new.
 async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identity, bool), StartError> {
     let data_dir = data_dir.to_owned();
     let opened = host::spawn_blocking(move || {
         let identity = Identity::load(&data_dir)?.ok_or(StartError::Lost)?;
-        let log = LogStore::open(&data_dir, Options { data: identity.data, ..options })?;
+        let log = legacy::open_log(&data_dir, Options { data: identity.data, ..options })?;
         if identity.data.is_some() {
             return Ok((log, identity, false));
         }

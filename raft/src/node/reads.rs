@@ -21,21 +21,20 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::measures::RoundMeasures;
+use crate::apply::Progress;
 use crate::apply::applying::Applying;
 use crate::disk_space::{self, Room};
-use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
+use crate::election::leadership::{Leadership, Route, StaleLeaderTimeouts};
 use crate::election::majority;
 use crate::error::ReadError;
 use crate::host::{Bug, has_bug};
 use crate::log_store::LogStore;
 use crate::network::proxies::LeaderPlace;
 use crate::network::{message, path, wire};
-use crate::proposer::Route;
 use crate::read::freshness::Freshness;
 use crate::read::index::{Index, Quorum, ReadIndex, Refused, Survey};
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
-use crate::state_machine::Progress;
 use crate::time::boot_clock;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Vote};
@@ -118,6 +117,9 @@ impl Reads {
         consistency: Consistency,
         seen: u64,
     ) -> Result<(), ReadError> {
+        if self.progress.borrow().is_loading() {
+            Box::pin(self.loaded()).await?;
+        }
         match consistency {
             Consistency::Linearizable => self.ordered_in_time(Proof::Quorum).await,
             Consistency::Lease => self.ordered_in_time(Proof::Lease).await,
@@ -130,6 +132,19 @@ impl Reads {
             Consistency::Session => Err(self.not_applied(seen)),
             Consistency::Bounded(bound) => self.fresh(bound).await,
             Consistency::Eventual => Ok(()),
+        }
+    }
+
+    /// Waits until this node serves clients.
+    pub(crate) async fn loaded(&self) -> Result<(), ReadError> {
+        let mut progress = self.progress.clone();
+        let loaded = async { progress.wait_for(|progress| !progress.is_loading()).await.is_ok() };
+        match timeout(self.timeout(), loaded).await {
+            Ok(true) => Ok(()),
+            _ if self.log.last_log_id().is_none() && self.leadership.leader().is_none() => {
+                Err(ReadError::NoLeader)
+            }
+            _ => Err(ReadError::Loading),
         }
     }
 

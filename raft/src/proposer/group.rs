@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::Outcome;
 use super::{LARGE, RETRY_PAUSE};
-use crate::apply::committed::{Committed, LateReplies};
+use crate::committed::{Committed, LateReplies};
 use crate::dedup::{Claim, Outstanding, Ticket};
 use crate::error::ProposeError;
 
@@ -98,7 +98,7 @@ impl Group {
             Source::Local { claim, is_retry, .. } => {
                 *is_retry = claim.is_some();
                 if claim.is_none() {
-                    *claim = outstanding?.issue();
+                    *claim = Some(outstanding?.issue());
                 }
                 claim.as_ref().map(|claim| claim.ticket)
             }

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 struct Script {
     route: Mutex<Route>,
     outstanding: Arc<Outstanding>,
+    has_tickets: AtomicBool,
     tickets: Mutex<Vec<Ticket>>,
     outcomes: Mutex<Vec<Outcome>>,
     /// The number of forwarding requests that will never get a reply.
@@ -35,7 +36,7 @@ impl Consensus for Script {
     }
 
     fn outstanding(&self) -> Option<&Arc<Outstanding>> {
-        Some(&self.outstanding)
+        self.has_tickets.load(Ordering::Relaxed).then_some(&self.outstanding)
     }
 
     fn busy(&self) -> Arc<Applying> {
@@ -91,6 +92,7 @@ impl Bench {
         let script = Script {
             route: Mutex::new(route),
             outstanding: Arc::default(),
+            has_tickets: false.into(),
             tickets: Mutex::default(),
             outcomes: Mutex::new(outcomes),
             lost: AtomicUsize::new(lost),

@@ -7,7 +7,7 @@ use adapter::Health;
 use conf::ClusterConfig;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::health::Alarm;
+use super::alarms::Alarm;
 use crate::types::NodeId;
 use crate::version;
 
@@ -48,8 +48,8 @@ impl Role {
 
 /// For how long a node has been applying one long command, if it is.
 ///
-/// In JSON this is milliseconds, 0 if the node is not busy. In the binary format between nodes it takes no bytes, so
-/// that earlier versions can read a [`NodeStatus`]; the answer to a status request carries it at its end instead.
+/// In JSON this is milliseconds, 0 if the node is not busy. In the binary format between nodes it takes no bytes;
+/// the answer to a status request carries it at its end instead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Busy(u64);
 
@@ -126,7 +126,7 @@ pub struct NodeStatus {
     pub storage_kind: String,
     /// The cluster version, as far as it has applied; 0 without a cluster.
     pub cluster_version: u16,
-    /// The newest cluster version that its binary supports; 0 if the binary predates cluster versions.
+    /// The newest cluster version that its binary supports.
     pub newest_version: u16,
     /// The release version of its binary.
     pub program: String,
@@ -138,7 +138,7 @@ pub struct NodeStatus {
     #[serde(default, rename = "busy_ms")]
     pub busy: Busy,
     /// The faults that it has found in itself. Between nodes they travel as [`Busy`] does.
-    #[serde(default, with = "crate::health::alarms::in_json_only")]
+    #[serde(default, with = "crate::report::alarms::in_json_only")]
     pub alarms: Vec<Alarm>,
 }
 

@@ -10,10 +10,9 @@ use tokio::time::Instant;
 use super::KiwiStateMachine;
 use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
+use super::rebuild::{self, RebuildError};
 use crate::apply::parts::AppliedRun;
-use crate::node::opening::index_after;
-use crate::repair::rebuild::{self, RebuildError};
-use crate::types::{Entry, LogId, Replies, StorageError};
+use crate::types::{Entry, LogId, Replies, StorageError, index_after};
 
 /// The outcome of executing a run.
 enum Executed {
@@ -78,7 +77,7 @@ impl KiwiStateMachine {
             let list = if has_batch { applied.next() } else { None };
             Replies(list.unwrap_or_default())
         }));
-        awaited.outstanding.reached(last.index, self.mark.version);
+        awaited.outstanding.reached(last.index);
         self.stage().await.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.applying.record(began.elapsed());
         self.publish_progress(last);
@@ -168,10 +167,11 @@ impl KiwiStateMachine {
     }
 
     fn publish_progress(&self, last: LogId) {
-        self.shared.checkpointer.reached(last.index);
-        self.shared.log.reached_version(self.mark.version);
+        self.shared.read_views.reached(last.index);
         self.shared.log.applied(last.index, &self.mark.membership);
-        self.shared.progress.send_modify(|progress| progress.applied = Some(last));
+        self.shared
+            .progress
+            .send_modify(|progress| (progress.applied, progress.version) = (Some(last), self.mark.version));
         self.shared.watermark.reached(last.index);
     }
 }

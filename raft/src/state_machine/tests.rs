@@ -196,14 +196,12 @@ fn files(directory: &Path) -> Vec<String> {
     names
 }
 
-/// Builds stores at a given cluster version.
-struct Stores(u16);
+struct Stores;
 
 impl StoreBuilder<TypeConfig, LogStore, KiwiStateMachine, tempfile::TempDir> for Stores {
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, KiwiStateMachine), StorageError> {
         let directory = tempfile::tempdir().unwrap();
         let log = LogStore::open(directory.path(), options()).unwrap();
-        log.reader().reached_version(self.0);
         let state_machine = open(&Arc::default(), directory.path()).await;
         Ok((directory, log, state_machine))
     }
@@ -211,12 +209,7 @@ impl StoreBuilder<TypeConfig, LogStore, KiwiStateMachine, tempfile::TempDir> for
 
 #[test]
 fn openrafts_own_suite_passes_on_the_log_and_the_state_machine() {
-    Suite::test_all(Stores(version::FIRST)).unwrap();
-}
-
-#[test]
-fn openrafts_own_suite_passes_on_segments() {
-    Suite::test_all(Stores(version::WITH_SEGMENTS)).unwrap();
+    Suite::test_all(Stores).unwrap();
 }
 
 #[tokio::test]
@@ -325,7 +318,10 @@ async fn a_received_snapshot_replaces_everything_and_becomes_the_current_one() {
     assert_eq!(files(there.path()), ["2-3.meta", "2-3.snap"]);
     assert_eq!(other.batches(), book.batches());
     assert_eq!(follower.applied_state().await.unwrap(), leader.applied_state().await.unwrap());
-    assert_eq!(*follower.progress().borrow(), Progress { applied: Some(id(2)), snapshot: Some(id(2)) });
+    assert_eq!(
+        *follower.progress().borrow(),
+        Progress { applied: Some(id(2)), snapshot: Some(id(2)), version: version::FIRST }
+    );
     follower.apply([write(3, 1)]).await.unwrap();
     let (_, membership) = follower.applied_state().await.unwrap();
     assert_eq!(*membership.log_id(), Some(id(1)), "the membership stays across later entries");
@@ -345,7 +341,10 @@ async fn a_build_does_not_report_a_received_snapshot_that_is_not_installed_yet()
     let built = follower.get_snapshot_builder().await.build_snapshot().await.unwrap();
     assert_eq!(built.meta.last_log_id, Some(id(1)));
     follower.install_snapshot(&sent.meta, kept).await.unwrap();
-    assert_eq!(*follower.progress().borrow(), Progress { applied: Some(id(2)), snapshot: Some(id(2)) });
+    assert_eq!(
+        *follower.progress().borrow(),
+        Progress { applied: Some(id(2)), snapshot: Some(id(2)), version: version::FIRST }
+    );
 }
 
 #[tokio::test]

@@ -11,11 +11,12 @@ use openraft::raft::AppendEntriesRequest;
 use super::super::*;
 use crate::election::state::Elections;
 use crate::log_store::Options;
-use crate::network::client::RaftNetworkClients;
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
+use crate::replication::client::RaftNetworkClients;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::Peer;
+use crate::version;
 
 /// Starts node 1 of `voters` voters. The others do not run, so it never becomes leader.
 async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
@@ -50,6 +51,7 @@ async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
         adapter,
         busy,
         awaited,
+        progress: watch::channel(Progress { version: version::CURRENT, ..Progress::default() }).1,
         log,
         lease,
         clock,

@@ -89,17 +89,16 @@ async fn entries_around_the_batch_and_buffer_limits_survive_a_restart() {
 
 #[tokio::test]
 async fn records_that_end_around_the_file_size_limit_survive_a_restart() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut log =
-            open_unsynced(directory.path(), Options { write_buffer_bytes: 2 * BLOCK, ..options() });
-        // A file has one block for records. The sweep covers any overhead up to 128 bytes per pair.
-        let sizes = (BLOCK / 2 - 128..=BLOCK / 2)
-            .step_by(append_file::ALIGNMENT)
-            .flat_map(|second| [BLOCK, BLOCK / 2, second]);
-        let entries: Vec<_> = (1..).zip(sizes).map(|(index, size)| sized(index, size)).collect();
-        for entry in &entries {
-            log.blocking_append([entry.clone()]).await.unwrap();
-        }
-        drop(log);
-        assert!(open(directory.path()).try_get_log_entries(..).await.unwrap() == entries);
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = open_unsynced(directory.path(), Options { write_buffer_bytes: 2 * BLOCK, ..options() });
+    // A file has one block for records. The sweep covers any overhead up to 128 bytes per pair.
+    let sizes = (BLOCK / 2 - 128..=BLOCK / 2)
+        .step_by(append_file::ALIGNMENT)
+        .flat_map(|second| [BLOCK, BLOCK / 2, second]);
+    let entries: Vec<_> = (1..).zip(sizes).map(|(index, size)| sized(index, size)).collect();
+    for entry in &entries {
+        log.blocking_append([entry.clone()]).await.unwrap();
     }
+    drop(log);
+    assert!(open(directory.path()).try_get_log_entries(..).await.unwrap() == entries);
+}

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use conf::Consistency;
 
 use super::NodeLifecycle;
-use crate::apply::checkpoint::DigestError;
-use crate::apply::committed::{Committed, LateReplies};
+use crate::apply::read_view::DigestError;
 use crate::backup::{Backups, StartedBackup, TakeError};
+use crate::committed::{Committed, LateReplies};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{AdminService, BackupService, DataService, Lead, VoidTarget, Voided};
@@ -103,7 +103,6 @@ impl DataService for NodeLifecycle {
         self.member.get().map_or(u64::MAX, |member| member.disk_headroom())
     }
 
-    /// Until the member runs, the version is unknown, so only features of the first version may be used.
     fn cluster_version(&self) -> u16 {
         self.member.get().map_or(version::FIRST, |member| DataService::cluster_version(&**member))
     }
@@ -235,13 +234,6 @@ impl AdminService for NodeLifecycle {
         match self.member.get() {
             Some(member) => AdminService::finalize_version(&**member),
             None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
-    }
-
-    fn finalize_new(&self) -> Boxed<'_, ()> {
-        match self.member.get() {
-            Some(member) => member.finalize_new(),
-            None => Box::pin(std::future::ready(())),
         }
     }
 

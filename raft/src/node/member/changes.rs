@@ -1,13 +1,11 @@
 //! Handles requests for membership changes, leadership transfers, joins and version finalization.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::cluster_map::ClusterMap;
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::state::Elections;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
@@ -16,6 +14,7 @@ use crate::membership::request;
 use crate::membership::transfer::{Transfer, TransferMode};
 use crate::network::path;
 use crate::network::peers::Peers;
+use crate::replica::Replica;
 use crate::types::NodeId;
 
 /// How long a joining node has to authenticate.
@@ -68,13 +67,6 @@ impl Changes {
         let timeout = self.replica.request_timeout();
         let question = (path::FINALIZE, &());
         request::at_leader(&self.replica.leadership, timeout, question, || self.manager.finalize()).await
-    }
-
-    /// Finalizes the version of a cluster that this node has just formed.
-    pub(super) async fn finalize_new(&self) {
-        if self.manager.is_new.load(Ordering::Relaxed) && self.finalize().await.is_ok() {
-            self.manager.is_new.store(false, Ordering::Relaxed);
-        }
     }
 
     /// Transfers leadership to `target`, or to any other voter.

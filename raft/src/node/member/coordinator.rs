@@ -10,7 +10,6 @@ use adapter::snapshot::{KeyDigest, SliceStart};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::majority::is_quorum;
 use crate::host;
@@ -20,9 +19,9 @@ use crate::integrity::tally::Tally;
 use crate::integrity::{Request, ask};
 use crate::network::wire;
 use crate::proposer::Proposer;
+use crate::replica::Replica;
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
-use crate::version::WITH_SHARED_STATE;
 
 /// How often a member checks whether a pass is due. Each waits this much longer than the member before it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,8 +71,7 @@ impl Coordinator {
 
     /// Makes the [derived keys](derived_keys) equal if nothing else differs. Returns the index of that entry.
     async fn reset_derived_keys(&self, tally: Option<&Tally>) -> Option<u64> {
-        let keys =
-            tally?.only_derived_keys().filter(|_| self.replica.cluster_version() >= WITH_SHARED_STATE)?;
+        let keys = tally?.only_derived_keys()?;
         tracing::info!("the replicas differ only in derived internal keys, which are reset");
         let reset = derived_keys::reset(keys, self.replica.adapter.applied().now_ms);
         Some(self.proposer.propose(reset).await.ok()?.index)

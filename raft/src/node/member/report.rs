@@ -7,15 +7,15 @@ use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::replica::Replica;
 use crate::apply::applying::Applying;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::election::state::Elections;
-use crate::health::alarms::Alarms;
 use crate::health::{HealthMonitor, RosterSource, Watched};
 use crate::network::message::{Pace, StatusReport};
 use crate::network::peers::Peers;
 use crate::network::{path, wire};
+use crate::replica::Replica;
+use crate::report::alarms::Alarms;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{NodeId, Peer, Raft};
 
@@ -68,7 +68,7 @@ impl Reporter {
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
         let removed = self.replica.has_removed(asker);
         let log_write = self.replica.log.durable().recent_writes().map(|writes| writes.median);
-        let pace = Some(Pace { log_write, long_run: self.busy.last_long_run() });
+        let pace = Pace { log_write, long_run: self.busy.last_long_run() };
         StatusReport { status, matched: matched.map(|log_id| log_id.index), leads, removed, pace }
     }
 

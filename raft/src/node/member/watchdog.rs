@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::replica::Replica;
 use super::resignation::Resignation;
 use crate::consensus::RaftConsensus;
+use crate::election::leadership::Route;
 use crate::election::majority::{self, is_quorum};
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
 use crate::membership::transfer::{Transfer, is_fit};
 use crate::network::message::StatusReport;
-use crate::network::snapshot::protocol;
 use crate::node::fitness::{
     SLOW_WRITE, STALLED_AFTER, Wait, better_connected, quorum_round_trip, writes_faster,
 };
 use crate::node::reads::applied_index;
-use crate::proposer::Route;
 use crate::read::lease::Lease;
+use crate::replica::Replica;
+use crate::report::alarms::{Alarms, Kind};
+use crate::snapshot::transfer::protocol;
 use crate::types::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -153,16 +153,14 @@ impl Watchdog {
 
         let wait = wait.filter(|_| applied_index(&self.replica.progress.borrow()) == applied);
         let ahead = select(&reports, |report| {
-            wait.zip(report.pace).is_some_and(|(wait, pace)| wait.is_outrun_by(report.status.applied, pace))
+            wait.is_some_and(|wait| wait.is_outrun_by(report.status.applied, report.pace))
         });
         let stalled = ahead.first().map(|peer| {
             format!("the storage is stalled after entry {applied}, while node {peer} makes progress")
         });
         self.alarms.set(Kind::StalledStorage, stalled.as_ref());
 
-        let mut faster = select(&reports, |report| {
-            write.zip(report.pace).is_some_and(|(own, pace)| writes_faster(own, pace))
-        });
+        let mut faster = select(&reports, |report| write.is_some_and(|own| writes_faster(own, report.pace)));
         // Unless the faster nodes form a quorum, every majority includes this disk, whichever node is the leader.
         if !is_quorum(&self.replica.leadership.voters(), &faster) {
             faster.clear();

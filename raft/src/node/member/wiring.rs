@@ -18,9 +18,10 @@ use super::comparison::Comparison;
 use super::coordinator::Coordinator;
 use super::disk_watch::DiskWatch;
 use super::introduction::Introducer;
+use super::log_check::Refusal;
 use super::majority::MajorityWatch;
 use super::metrics::Metrics;
-use super::replica::Replica;
+use super::rejoining::Rejoins;
 use super::report::{self, Reporter};
 use super::resignation::Resignation;
 use super::responder::Responder;
@@ -28,26 +29,26 @@ use super::scrub::Scrubber;
 use super::timekeeper::Timekeeper;
 use super::watchdog::Watchdog;
 use super::{Member, pacing, spawn};
+use crate::applied_metadata::AppliedMetadata;
+use crate::apply::Progress;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
-use crate::apply::checkpoint::Checkpointer;
+use crate::apply::quarantine::Quarantine;
+use crate::apply::read_view::ReadViews;
 use crate::backup::Backups;
 use crate::consensus::{ConsensusDeps, RaftConsensus};
-use crate::data_dir::data_id::DataId;
-use crate::election::leadership::Leadership;
+use crate::data_id::DataId;
+use crate::election::leadership::{Leadership, Route};
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
+use crate::history::History;
 use crate::integrity::content::Participant;
 use crate::integrity::effects::EffectLog;
 use crate::integrity::guarded::Guarded;
-use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::membership::dead::DeadVoterDetector;
 use crate::membership::manager::ConfigChangeManager;
 use crate::membership::transfer::Transfer;
-use crate::network::commits::Commits;
-use crate::network::matched::Matched;
 use crate::network::message::InitialState;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
@@ -55,17 +56,20 @@ use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
 use crate::node::reads::Reads;
 use crate::node::{retention, upkeep};
+use crate::proposer::Proposer;
 use crate::proposer::limits::limits;
-use crate::proposer::{Proposer, Route};
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::repair::corruption;
-use crate::repair::log_check::Refusal;
-use crate::repair::rejoining::Rejoins;
 use crate::repair::task::Repair;
+use crate::replica::Replica;
+use crate::replication::commits::Commits;
+use crate::replication::matched::Matched;
+use crate::report::alarms::Alarms;
 use crate::report::logger::RaftLogger;
-use crate::state_machine::history::History;
-use crate::state_machine::{AppliedMetadata, Digests, Progress, SnapshotStore};
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::Digests;
+use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
 
@@ -89,7 +93,8 @@ pub(super) struct Components {
     pub(super) progress: watch::Receiver<Progress>,
     pub(super) watermark: Arc<Watermark>,
     pub(super) commits: Arc<Commits>,
-    pub(super) checkpointer: Arc<Checkpointer>,
+    pub(super) read_views: Arc<ReadViews>,
+    pub(super) machine: Arc<Machine>,
     pub(super) keeper: SnapshotStore,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
@@ -99,8 +104,6 @@ pub(super) struct Components {
     pub(super) failed_snapshots: Arc<Notify>,
     pub(super) proxies: Arc<Proxies>,
     pub(super) backups: Backups,
-    /// Whether the node forms a new cluster.
-    pub(super) is_founder: bool,
 }
 
 impl Components {
@@ -182,7 +185,7 @@ impl Components {
             manager,
             changes,
             rejoins,
-            checkpointer: self.checkpointer,
+            read_views: self.read_views,
             keeper: self.keeper,
             digests: self.digests,
             history: self.history,
@@ -220,12 +223,13 @@ impl Components {
         storage: Arc<Guarded>,
     ) -> (Responder, Arc<Repair>) {
         let participant = Arc::new(Participant::new(
-            Arc::clone(&self.checkpointer),
+            Arc::clone(&self.read_views),
             self.keeper.clone(),
             &self.live.load().node.data_dir,
         ));
         let repair = Repair {
             replica: Arc::clone(replica),
+            machine: Arc::clone(&self.machine),
             keeper: self.keeper.clone(),
             participant: Arc::clone(&participant),
         };
@@ -270,6 +274,7 @@ impl Components {
             adapter: Arc::clone(&self.adapter),
             busy: Arc::clone(&self.busy),
             awaited: Arc::clone(&self.awaited),
+            progress: self.progress.clone(),
             log: self.log.clone(),
             lease: Arc::clone(&self.lease),
             clock: Arc::clone(&self.clock),
@@ -314,7 +319,6 @@ impl Components {
             dead: DeadVoterDetector::new(self.live.clone()),
             turn: tokio::sync::Mutex::default(),
             nudged: Notify::new(),
-            is_new: AtomicBool::new(self.is_founder),
         })
     }
 
@@ -370,11 +374,8 @@ impl Member {
             alarms: Arc::clone(&self.alarms),
             proposer: Arc::clone(&self.proposer),
         };
-        let replica = Arc::clone(&self.replica);
-        let may_propose = move || {
-            replica.cluster_version() >= crate::version::WITH_SHARED_STATE
-                && replica.leadership.route() == Route::Here
-        };
+        let leadership = self.replica.leadership.clone();
+        let may_propose = move || leadership.route() == Route::Here;
         let (storage, writes) = (Arc::clone(&self.replica.adapter), Arc::clone(&self.proposer));
         let offset = upkeep::keep_offset(storage, writes, Arc::clone(&self.clock), may_propose);
         let (mut changes, proposer) = (self.replica.leadership.clone(), Arc::clone(&self.proposer));
@@ -444,7 +445,7 @@ impl Member {
             replica: Arc::clone(&self.replica),
             digests: Arc::clone(&self.digests),
             history: Arc::clone(&self.history),
-            checkpointer: Arc::clone(&self.checkpointer),
+            read_views: Arc::clone(&self.read_views),
             alarms: Arc::clone(&self.alarms),
             refusal: Arc::clone(&self.refusal),
             storage: Arc::clone(&self.responder.storage.storage),

@@ -7,7 +7,8 @@ fn follower(mut outcomes: Vec<Outcome>) -> Bench {
     let answers = outcomes.len();
     outcomes.reverse();
     let bench = Bench::new(Route::To(2), outcomes);
-    bench.proposer.consensus.outstanding.reached(1, crate::version::WITH_TICKETS);
+    bench.proposer.consensus.outstanding.reached(1);
+    bench.proposer.consensus.has_tickets.store(true, Ordering::Relaxed);
     bench.let_through(answers);
     bench
 }
@@ -28,14 +29,14 @@ async fn a_duplicate_is_answered_from_the_entry_that_this_node_applies() {
     assert_eq!(tickets[0], tickets[1]);
     let outstanding = &bench.proposer.consensus.outstanding;
     outstanding.deliver(tickets[0], integers(7, 0..1).unwrap());
-    outstanding.reached(9, 5);
+    outstanding.reached(9);
     assert_eq!(write.await.unwrap(), integers(7, 0..1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_duplicate_whose_original_arrives_in_a_snapshot_is_unknown_and_not_retried() {
     let bench = follower(vec![Outcome::Unknown, Outcome::Skipped(9)]);
-    bench.proposer.consensus.outstanding.reached(9, 5);
+    bench.proposer.consensus.outstanding.reached(9);
     assert_eq!(bench.propose(1, 1).await.await.unwrap(), Err(ProposeError::Unknown));
     assert_eq!(sent(&bench, 2).await.len(), 2);
 }

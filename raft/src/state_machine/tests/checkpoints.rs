@@ -6,10 +6,10 @@ use adapter::snapshot::survey;
 use rand::{RngCore, SeedableRng};
 
 use super::*;
-use crate::network::snapshot::protocol::{DONE, Head, UNKNOWN_LENGTH};
-use crate::network::snapshot::{PART_BYTES, send};
 use crate::network::{mock, wire};
-use crate::state_machine::checkpoints::{set_cluster_id, stream};
+use crate::snapshot::checkpoints::{set_cluster_id, stream};
+use crate::snapshot::transfer::protocol::{DONE, Head, UNKNOWN_LENGTH};
+use crate::snapshot::transfer::{PART_BYTES, send};
 use crate::types::Vote;
 
 async fn embedded(directory: &Path) -> (Arc<dyn Adapter>, KiwiStateMachine) {
@@ -39,7 +39,7 @@ fn mixed(index: u64) -> Entry {
 /// An engine at the checkpoint version with entries up to 300.
 async fn finalized(directory: &Path) -> (Arc<dyn Adapter>, KiwiStateMachine) {
     let (adapter, mut machine) = embedded(directory).await;
-    machine.apply([members(1, [1]), normal(2, Batch::raise(version::WITH_CHECKPOINTS))]).await.unwrap();
+    machine.apply([members(1, [1]), normal(2, Batch::raise(version::PREVIOUS))]).await.unwrap();
     machine.apply((3..=300).map(mixed)).await.unwrap();
     (adapter, machine)
 }
@@ -64,14 +64,14 @@ fn read_all(mut stream: impl Read) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn snapshots_are_dumps_until_finalization() {
+async fn snapshots_are_dumps_while_older_data_is_loading() {
     let directory = tempfile::tempdir().unwrap();
     let (_, mut machine) = embedded(directory.path()).await;
-    let raise = normal(2, Batch::raise(version::WITH_CHECKPOINTS - 1));
+    let raise = normal(2, Batch::raise(version::PREVIOUS - 1));
     machine.apply([members(1, [1]), raise, mixed(3)]).await.unwrap();
     build(&mut machine).await;
     assert_eq!(files(directory.path()), ["3-3.meta", "3-3.snap"]);
-    machine.apply([normal(4, Batch::raise(version::WITH_CHECKPOINTS))]).await.unwrap();
+    machine.apply([normal(4, Batch::raise(version::PREVIOUS))]).await.unwrap();
     let checkpoint = build(&mut machine).await;
     assert!(files::is_checkpoint(&checkpoint));
     assert_eq!(files(directory.path()).len(), 1);
@@ -152,7 +152,7 @@ async fn a_checkpoint_taken_during_writes_holds_exactly_one_position() {
 
         let (other, memory) = (tempfile::tempdir().unwrap(), Arc::new(MemoryAdapter::default()));
         let mut replay = KiwiStateMachine::open(memory.clone(), other.path(), "", empty_log()).await.unwrap();
-        let start = [members(1, [1]), normal(2, Batch::raise(version::WITH_CHECKPOINTS))];
+        let start = [members(1, [1]), normal(2, Batch::raise(version::PREVIOUS))];
         replay.apply(start.into_iter().chain((3..=index).map(mixed))).await.unwrap();
         assert_eq!(found.trailer.digest, memory.digest().await.unwrap().1);
     }
@@ -180,7 +180,7 @@ async fn receive(requests: &mut mock::Requests, mut received: Vec<u8>) -> Vec<u8
 async fn a_checkpoint_around_the_limit_of_one_request_is_sent_and_resumed() {
     let directory = tempfile::tempdir().unwrap();
     let (_, mut machine) = embedded(directory.path()).await;
-    let raise = normal(2, Batch::raise(version::WITH_CHECKPOINTS));
+    let raise = normal(2, Batch::raise(version::PREVIOUS));
     let mut large = CommandBuffer::default();
     let mut noise = vec![0; PART_BYTES - 8000];
     rand::rngs::StdRng::seed_from_u64(1).fill_bytes(&mut noise);

@@ -15,12 +15,11 @@ use std::sync::atomic::AtomicBool;
 use checker::Verdict;
 use checker::failure::Result;
 use checker::history::{History, Operation, Outcome};
-use raft::{Handle, version};
 use rand::Rng;
 
-use super::client::{Client, RETRY};
+use super::client::Client;
 use super::{LAST_READER, goes_on, join};
-use crate::world::{MACHINES, WAIT_TIMEOUT, World};
+use crate::world::{MACHINES, World};
 
 /// The numbers of the clients.
 const CLIENTS: [u32; 2] = [400, 401];
@@ -62,7 +61,6 @@ fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
     let clients = CLIENTS.map(|number| {
         let (mut client, stop) = (Client::new(&world.cluster, seed, number), Arc::clone(stop));
         world.spawn(async move {
-            wait_for_revisions(&client).await;
             let (mut workload, mut history) = (W::default(), Vec::new());
             while goes_on(&stop, &history) {
                 history.push(workload.call(&mut client, history.len() as u32).await);
@@ -83,19 +81,4 @@ fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
         let history = world.join("the final reads", reads)?;
         Ok((W::check(&history), history.count()))
     })
-}
-
-/// Waits until the cluster version supports revisions, as the proxy does. A new cluster raises its version shortly
-/// after its first election.
-async fn wait_for_revisions(client: &Client) {
-    let has_them = |node: Handle| async move {
-        node.finalize_new().await;
-        node.cluster_version() >= version::WITH_REVISIONS
-    };
-    for slot in (0..MACHINES).cycle() {
-        if client.cluster.ask(slot, WAIT_TIMEOUT / 10, has_them).await == Outcome::Ok(true) {
-            return;
-        }
-        tokio::time::sleep(RETRY).await;
-    }
 }
