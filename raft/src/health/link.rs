@@ -1,4 +1,4 @@
-//! One link as this node measures it, with hysteresis: a single failed probe changes nothing.
+//! One link as this node measures it, with hysteresis: a single failed or late probe changes nothing.
 
 use std::time::Duration;
 
@@ -43,20 +43,20 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Records a successful probe. The link becomes slow at a smoothed time of `slow_from`, and recovers below half of
-    /// that.
+    /// Records a successful probe. The link becomes slow once the smoothed time and two consecutive probes reach
+    /// `slow_from`, and recovers below half of that. The first probe includes the handshake, so it is often late.
     pub(super) fn answered(&mut self, took: Duration, slow_from: Duration) {
         (self.answers, self.failures) = (self.answers.saturating_add(1), 0);
-        self.last_round_trip = Some(took);
+        let before = self.last_round_trip.replace(took).unwrap_or_default();
         let smoothed = match self.round_trip {
-            Some(before) if self.measured.works() => (before * (WEIGHT - 1) + took) / WEIGHT,
+            Some(smoothed) if self.measured.works() => (smoothed * (WEIGHT - 1) + took) / WEIGHT,
             _ => took,
         };
         self.round_trip = Some(smoothed);
         self.measured = match self.measured {
             Measured::Down if self.answers < ANSWERS => return,
             Measured::Slow if smoothed >= slow_from / 2 => Measured::Slow,
-            _ if smoothed >= slow_from => Measured::Slow,
+            _ if smoothed.min(took).min(before) >= slow_from => Measured::Slow,
             _ => Measured::Up,
         };
         self.fault = None;
@@ -102,6 +102,22 @@ mod tests {
         assert_eq!(link.measured, Measured::Down);
         link.answered(QUICK, SLOW);
         assert_eq!((link.measured, link.fault), (Measured::Up, None));
+    }
+
+    #[test]
+    fn one_late_probe_does_not_make_a_link_slow() {
+        for mut link in [Link::default(), up()] {
+            for took in [SLOW * 100, QUICK, QUICK] {
+                link.answered(took, SLOW);
+                assert_eq!(link.measured, Measured::Up);
+            }
+        }
+        for (second, expected) in [(SLOW - QUICK, Measured::Up), (SLOW, Measured::Slow)] {
+            let mut link = Link::default();
+            link.answered(SLOW * 100, SLOW);
+            link.answered(second, SLOW);
+            assert_eq!(link.measured, expected);
+        }
     }
 
     #[test]
