@@ -41,11 +41,11 @@ pub fn beside_tests(name: &str) -> PathBuf {
     path
 }
 
-/// The `raft-proxy` binary of an earlier release, which `make test-upgrade` builds.
-pub fn release(commit: &str) -> PathBuf {
-    let dir = std::env::var_os("RELEASES_DIR").expect("RELEASES_DIR is set, as by `make test-upgrade`");
-    let path = Path::new(&dir).join(commit).join("raft-proxy");
-    assert!(path.exists(), "{} is missing: add it to RELEASES in the Makefile", path.display());
+/// The `raft-proxy` binary of the previous release, which `make test-upgrade` builds.
+pub fn previous_release() -> PathBuf {
+    let dir = std::env::var_os("PREVIOUS_DIR").expect("PREVIOUS_DIR is set, as by `make test-upgrade`");
+    let path = Path::new(&dir).join("raft-proxy");
+    assert!(path.exists(), "{} is missing: run `make test-upgrade`", path.display());
     path
 }
 
@@ -85,6 +85,7 @@ impl Cluster {
         let is_complete = |members: Vec<MemberStatus>| members.iter().all(|member| !member.resp.is_empty());
         let knows_all = |index| self.members(index).is_some_and(is_complete);
         wait_for("the members' addresses", || (0..self.nodes.len()).all(knows_all));
+        self.wait_for_newest_version();
     }
 
     /// Gives every node the example configuration that is shipped, with the tests' addresses and this password.
@@ -96,11 +97,10 @@ impl Cluster {
         self.with_http()
     }
 
-    /// Starts nodes with the shipped configuration and no password, and waits for the newest cluster version.
+    /// Starts nodes with the shipped configuration and no password, and waits for a leader.
     pub fn start_shipped(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
         let mut cluster = Self::prepare(engines, settings).with_shipped_config("");
         cluster.form();
-        cluster.wait_for_newest_version();
         cluster
     }
 

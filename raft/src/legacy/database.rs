@@ -65,7 +65,8 @@ impl Database {
             );
         }
         synced.set_sync(true);
-        database.db.write_opt(batch, &synced).map_err(|error| failed(path, &error))
+        let written = database.db.write_opt(batch, &synced);
+        written.and(database.db.flush_cf(database.family(META)?)).map_err(|error| failed(path, &error))
     }
 
     /// Reads a value of `meta`.

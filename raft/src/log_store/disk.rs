@@ -61,8 +61,7 @@ impl Disk {
     /// Opens the log without modifying it, or prepares a new one.
     pub(super) fn open(path: &Path, options: &Options) -> Result<(Self, Recovered), OpenError> {
         let failed = |error: io::Error| OpenError::from_io(path, &error);
-        let has_segments = || Ok(path.exists() && !segments::list(path).map_err(failed)?.is_empty());
-        if options.data.is_some() && !has_segments()? {
+        if options.data.is_some() && (!path.exists() || path.read_dir().map_err(failed)?.next().is_none()) {
             return Err(OpenError::Lost { path: path.to_owned() });
         }
         durable_file::create_directory(path).map_err(failed)?;

@@ -112,7 +112,6 @@ impl Node {
         }
         if let Some(version) = self.speaks {
             serve.env("SPEAK_CLUSTER_VERSION", &version.to_string());
-            serve.env("SPEAK_PEER_VERSIONS", &format!("1-{version}"));
         }
         serve.into_command()
     }

@@ -154,90 +154,23 @@ fn a_list_recovers_from_an_interrupted_replacement_and_from_a_trim_on_kiwi() {
 }
 
 /// Failpoints in the Raft log writer. In these tests, a log file is full at 256 KiB.
-const STEPS_OF_THE_JOURNAL: [&str; 5] =
-    ["log-journaled:50", "log-turned", "log-turned:2", "log-kept:2", "log-kept:3"];
 const STEPS_OF_THE_SEGMENTS: [&str; 4] =
     ["log-appended:50", "log-segment-started", "log-segment-started:2", "log-segment-started:12"];
-/// The last cluster version whose log has a journal.
-const WITH_JOURNAL: u16 = 4;
 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_applies_nothing_twice() {
-    crash_while_logging(None, &STEPS_OF_THE_SEGMENTS);
-}
-
-#[test]
-#[ignore = "make test-all: fault injection"]
-fn a_crash_at_any_step_of_writing_the_journal_loses_nothing_and_applies_nothing_twice() {
-    crash_while_logging(Some(WITH_JOURNAL), &STEPS_OF_THE_JOURNAL);
-}
-
-#[test]
-#[ignore = "make test-all: fault injection"]
-fn a_crash_at_any_step_of_the_switch_to_segments_loses_nothing() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(WITH_JOURNAL));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    let writers = Ledgers::start(6, &cluster.ports());
-    let steps = ["log-switch-flushed", "log-segment-started", "log-switch-committed"];
-    for (index, step) in steps.into_iter().enumerate() {
-        writers.wait_for(100);
-        cluster.stop(index);
-        (cluster.nodes[index].speaks, cluster.nodes[index].stop_at) = (None, Some(step.to_owned()));
-        cluster.launch(index);
-        cluster.nodes[index].stop_at = None;
-        cluster.leader();
-    }
-    writers.wait_for(100);
-    let has = |cluster: &Cluster, index: usize, file: &str| {
-        cluster.nodes[index].dir.join("data/log").join(file).exists()
-    };
-    assert!(
-        (0..3).all(|index| has(&cluster, index, "journal-0") && !has(&cluster, index, "segment-00000001"))
-    );
-    // The reply may never come: each node stops soon after it has applied this.
-    let mut operator = tests::raw::Client::connect(cluster.nodes[cluster.leader()].port);
-    operator.say("RAFT.CLUSTER VERSION FINALIZE");
-    let mut waiting = vec![0, 1, 2];
-    tests::ask::wait_for("every node has stopped at its step", || {
-        if let Some(at) = waiting.iter().position(|index| process::hangs(cluster.pid(*index))) {
-            let index = waiting.remove(at);
-            cluster.kill(index);
-            cluster.launch(index);
-        }
-        waiting.is_empty()
-    });
-    cluster.leader();
-    writers.wait_for(200);
-    let ledger = writers.finish();
-    cluster.assert_equal_digests();
-    for index in 0..3 {
-        assert!(!has(&cluster, index, "journal-0") && has(&cluster, index, "segment-00000001"));
-        // The storage is filled again from the log alone, across the switch.
-        cluster.kill(index);
-        std::fs::remove_dir_all(cluster.nodes[index].dir.join("data/data")).unwrap();
-        cluster.launch(index);
-        cluster.leader();
-        ledger.check(&mut cluster.connect(index));
-    }
-    cluster.assert_equal_digests();
-}
-
-fn crash_while_logging(speaks: Option<u16>, steps: &[&str]) {
     let settings = [
         ("raft.entry_cache_bytes", "1MiB"),
         ("raft.max_batch_bytes", "64KiB"),
         ("raft.snapshot_log_bytes", "2MiB"),
     ];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings);
-    cluster.nodes.iter_mut().for_each(|node| node.speaks = speaks);
     cluster.launch_all();
     cluster.wait_for_newest_version();
     let writers = Ledgers::start(6, &cluster.ports());
     let filler = "x".repeat(50_000);
-    for (number, step) in steps.iter().enumerate() {
+    for (number, step) in STEPS_OF_THE_SEGMENTS.iter().enumerate() {
         let index = number % 3;
         println!("{step} of node {}", index + 1);
         cluster.kill(index);

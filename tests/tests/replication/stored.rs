@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
+use raft::version::{CURRENT, PREVIOUS};
 use tests::ask::{ask, wait_for};
 use tests::clock_shim::ClockShim;
 use tests::cluster::{Cluster, beside_tests, binary};
 use tests::engine::Engine;
-use tests::http;
+use tests::{http, process};
 
 type Settings = &'static [(&'static str, &'static str)];
 
@@ -238,6 +239,10 @@ fn assert_newer_types(cluster: &Cluster, version: &PathBuf) {
         assert_eq!(read("BF.MEXISTS valkey item absent"), ["1", "0"]);
         assert_eq!(read("BF.MEXISTS large:BF.ADD 0:0 1:299 absent"), ["1", "1", "0"]);
     }
+    if versions_since("2e1ef845").contains(version) {
+        assert_eq!(read("LRANGE split:0 699 701"), ["699", "inserted", "700"]);
+        assert_eq!(read("LRANGE split:1 1300 1301"), ["1299", "1301"]);
+    }
 }
 
 /// The reads start background conversions, and the node is killed while or after they run.
@@ -258,8 +263,31 @@ fn survives_finalization_and_conversion(cluster: &mut Cluster, expected: &str) {
     }
 }
 
-#[test]
-fn directories_of_earlier_versions_open_with_all_their_data() {
+/// The steps of a log's conversion, and the first writes after it. A start gets past one more each time.
+const CONVERSION: [&str; 9] = [
+    "log-segment-started",
+    "log-conversion-written",
+    "log-conversion-committed",
+    "log-conversion-cleared",
+    "log-conversion-copied:2",
+    "log-conversion-installed",
+    "log-segment-started",
+    "log-appended",
+    "log-appended:2",
+];
+
+fn kill_at_each_step_of_the_conversion(cluster: &mut Cluster) {
+    for step in CONVERSION {
+        cluster.nodes[0].stop_at = Some(step.to_owned());
+        cluster.launch_each();
+        wait_for(step, || process::hangs(cluster.pid(0)));
+        cluster.kill(0);
+    }
+    cluster.nodes[0].stop_at = None;
+}
+
+fn directories_open_with_all_their_data(release: &str) {
+    let version = stored().join(release);
     for (kept, engine, settings) in FIXTURES {
         let first = match kept {
             CRASHED => "962ff66",
@@ -267,23 +295,34 @@ fn directories_of_earlier_versions_open_with_all_their_data() {
             KIWI_MEMBER => "2e1ef845",
             _ => "0.1.0",
         };
-        for version in versions_since(first) {
+        if !versions_since(first).contains(&version) {
+            continue;
+        }
+        let is_member = kept != "alone";
+        for is_killed in [false, true].into_iter().filter(|is_killed| is_member || !is_killed) {
+            println!("{kept}, killed during the conversion: {is_killed}");
             let mut cluster = Cluster::prepare(&[engine], settings);
             let dir = cluster.nodes[0].dir.clone();
             fs::create_dir_all(&dir).unwrap();
             tar(&["xzf", version.join(format!("{kept}.tar.gz")).to_str().unwrap()], &dir);
             let expected = fs::read_to_string(dir.join("digest")).unwrap();
+            if is_killed {
+                kill_at_each_step_of_the_conversion(&mut cluster);
+            }
             for round in 0..2 {
                 cluster.launch_each();
                 // Use a temporary key, because rewriting an existing one could change its revision and thus the digest.
                 let write = |line: &str| ask::<redis::Value>(&mut cluster.connect(0), line).is_ok();
                 wait_for(kept, || write("SET written yes") && write("DEL written"));
-                assert_eq!(digest(&cluster), expected, "{kept} of {} in round {round}", version.display());
+                assert_eq!(digest(&cluster), expected, "in round {round}");
                 assert_newer_types(&cluster, &version);
+                // Only the previous release's version waits for an operator.
+                let served = if is_member && RELEASES.last() == Some(&release) { PREVIOUS } else { CURRENT };
+                assert_eq!(cluster.status(0).unwrap().cluster_version, served);
                 // The next round reopens what this version has written.
                 cluster.stop(0);
             }
-            if kept != "alone" {
+            if is_member && !is_killed {
                 survives_finalization_and_conversion(&mut cluster, &expected);
             }
         }
@@ -291,11 +330,45 @@ fn directories_of_earlier_versions_open_with_all_their_data() {
 }
 
 #[test]
+fn directories_of_a43e7de_open_with_all_their_data() {
+    directories_open_with_all_their_data("0.1.0");
+}
+
+#[test]
+fn directories_of_962ff66_open_with_all_their_data() {
+    directories_open_with_all_their_data("962ff66");
+}
+
+#[test]
+fn directories_of_80ee39d_open_with_all_their_data() {
+    directories_open_with_all_their_data("80ee39d");
+}
+
+#[test]
+fn directories_of_a5319ab_open_with_all_their_data() {
+    directories_open_with_all_their_data("a5319ab");
+}
+
+#[test]
+fn directories_of_2e1ef845_open_with_all_their_data() {
+    directories_open_with_all_their_data("2e1ef845");
+}
+
+/// The folder, name and backup of each member that has a backup, from a release on.
+fn backed_up_since(first: &str) -> Vec<(PathBuf, &'static str, &'static str)> {
+    let with =
+        |first, (kept, backup)| versions_since(first).into_iter().map(move |version| (version, kept, backup));
+    with(first, BACKED_UP[0]).chain(with("2e1ef845", BACKED_UP[1])).collect()
+}
+
+#[test]
 fn archived_logs_and_metric_histories_of_earlier_versions_are_read() {
-    for version in versions_since("80ee39d") {
-        let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]).with_http();
+    for (version, kept, _) in backed_up_since("80ee39d") {
+        let (_, engine, settings) = FIXTURES.into_iter().find(|(name, ..)| *name == kept).unwrap();
+        let mut cluster = Cluster::prepare(&[engine], settings).with_http();
         let (clocks, dir) = (ClockShim::give_all(&mut cluster), cluster.nodes[0].dir.clone());
-        tar(&["xzf", version.join("member.tar.gz").to_str().unwrap()], &dir);
+        fs::create_dir_all(&dir).unwrap();
+        tar(&["xzf", version.join(format!("{kept}.tar.gz")).to_str().unwrap()], &dir);
         let mut export = Command::new(binary());
         export
             .args(["archive", "export", "exported", "--json", "--backup-destination"])
@@ -315,7 +388,7 @@ fn archived_logs_and_metric_histories_of_earlier_versions_are_read() {
 
 #[test]
 fn backups_of_earlier_versions_are_restored() {
-    for version in versions_since("0.1.0") {
+    for (version, kept, backup) in backed_up_since("0.1.0") {
         let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
         let dir = cluster.nodes[0].dir.clone();
         fs::create_dir_all(&dir).unwrap();
@@ -325,14 +398,15 @@ fn backups_of_earlier_versions_are_restored() {
         fs::write(&config, text).unwrap();
         let restored = Command::new(beside_tests("raft-proxy"))
             .arg("restore")
-            .arg(version.join("backup.snap"))
+            .arg(version.join(backup))
             .arg("--config")
             .arg(&config)
             .output()
             .unwrap();
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-        tar(&["xzf", version.join("member.tar.gz").to_str().unwrap(), "./digest"], &dir);
+        tar(&["xzf", version.join(format!("{kept}.tar.gz")).to_str().unwrap(), "./digest"], &dir);
         cluster.launch_all();
+        cluster.wait_for_newest_version();
         assert_eq!(digest(&cluster), fs::read_to_string(dir.join("digest")).unwrap());
         assert_newer_types(&cluster, &version);
     }

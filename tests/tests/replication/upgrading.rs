@@ -1,21 +1,19 @@
 //! Rolling upgrades and rollbacks under load.
 //!
-//! The current binary emulates the older one: with `SPEAK_CLUSTER_VERSION`, it supports only the formats up to that
-//! version. `make test-upgrade` also runs the binaries of earlier releases.
-
-mod diverged;
+//! The current binary emulates the previous release with `SPEAK_CLUSTER_VERSION`. `make test-upgrade` also runs that
+//! release's own binary.
 
 use std::path::PathBuf;
 
 use redis::Value;
-use tests::ask::{ask, text_of, wait_for, words};
-use tests::cluster::{Cluster, release};
+use tests::ask::{ask, text_of, wait_for};
+use tests::cluster::{Cluster, previous_release};
 use tests::engine::{self, Engine};
 use tests::ledger::Ledgers;
 
 /// The cluster version before the upgrade.
-const BEFORE: u16 = 1;
-const NEWEST: u16 = 7;
+const BEFORE: u16 = 7;
+const NEWEST: u16 = 8;
 
 fn versions(cluster: &Cluster, index: usize) -> Option<(u16, u16)> {
     let status = cluster.status(index)?;
@@ -76,7 +74,7 @@ fn upgrade(engine: Engine) {
             if cluster.nodes[leader].speaks.is_some() {
                 assert_eq!(
                     answer,
-                    Ok(Value::SimpleString("OK 1".to_owned())),
+                    Ok(Value::SimpleString("OK 7".to_owned())),
                     "there is nothing newer to it"
                 );
             } else {
@@ -97,47 +95,19 @@ fn upgrade(engine: Engine) {
     replace_program(&mut cluster, 1, None);
     writers.wait_for(200);
 
-    // Commands that need the new version are rejected without effect.
-    for line in ["WATCH key", "RAFT.IF key 0 SET key value"] {
-        let refused =
-            ask::<Value>(&mut cluster.connect(0), line).map_err(|error| text_of(&error)).unwrap_err();
-        assert!(refused.contains("keeps no revisions of keys yet"), "{refused}");
-    }
-
-    refuse_what_is_new(&cluster);
-    let script = "EVAL return(redis.call('xadd','s','*','f','v')) 0";
-    for line in ["XADD s * f v", "XREAD BLOCK 0 STREAMS s $", script] {
-        let refused = ask::<Value>(&mut cluster.connect(0), line);
-        assert!(refused.is_err(), "{line}: {refused:?}");
-    }
-    for line in ["PFADD key element", "GEOADD key 1 1 member", "MIGRATE 127.0.0.1 1 key 0 1"] {
-        let refused = ask::<Value>(&mut cluster.connect(0), line).map_err(|error| text_of(&error));
-        let refused = refused.unwrap_err();
-        assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
-    }
-
-    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 7".to_owned())));
+    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 8".to_owned())));
     for index in 0..3 {
         wait_for("the new version on all nodes", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
     }
     assert_eq!(
         finalize(&cluster, 2),
-        Ok(Value::SimpleString("OK 7".to_owned())),
+        Ok(Value::SimpleString("OK 8".to_owned())),
         "a second time changes nothing"
     );
-    let added = ask::<String>(&mut cluster.connect(1), "XADD s 1-1 f v");
-    assert_eq!(added.as_deref(), Ok("1-1"));
     writers.wait_for(200);
 
     // After finalization, a rollback fails with a clear error, and the attempt loses no data.
-    cluster.stop(1);
-    cluster.nodes[1].speaks = Some(BEFORE);
-    cluster.launch(1);
-    let code = cluster.wait_for_end(1);
-    let log = cluster.log(1);
-    let refusal = "the cluster has been finalized at version 7, but this binary supports versions up to 1";
-    assert!(code.is_some_and(|code| code != 0) && log.contains(refusal), "{code:?}\n{log}");
-    cluster.nodes[1].speaks = None;
+    assert_refuses_to_start(&mut cluster, 1, None, Some(BEFORE));
     cluster.launch(1);
     cluster.leader();
     writers.wait_for(200);
@@ -150,32 +120,12 @@ fn upgrade(engine: Engine) {
     cluster.assert_equal_digests();
 }
 
-/// A hash whose field has a deadline, as Redis 7.4 dumps it.
-const HASH_OF_7_4: &[u8] =
-    b"\x18\xe0QrN\x18\t\x00\x00\x03\x00\x01c\xc0\x03\x01\x01b\xc0\x02g\x11\x01a\xc0\x01\x0c\x00\xdd\xfe\xc6L4\x07E5";
-
-/// Checks that commands unknown to the old binary are rejected, so that they never reach a log that it may read.
-fn refuse_what_is_new(cluster: &Cluster) {
-    let mut connection = cluster.connect(0);
-    let calls = [
-        words("HEXPIRE hash 9 FIELDS 1 f"),
-        words("HTTL hash FIELDS 1 f"),
-        words("HSCAN hash 0 NOVALUES"),
-        redis::cmd("RESTORE").arg("hash").arg(0).arg(HASH_OF_7_4).to_owned(),
-    ];
-    for call in calls {
-        let refused = text_of(&call.query::<Value>(&mut connection).unwrap_err());
-        assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
-    }
-}
-
 #[test]
 fn a_new_cluster_starts_at_the_newest_version_and_rejects_older_binaries() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     assert_eq!(versions(&cluster, 2), Some((NEWEST, NEWEST)));
     let told: String = ask(&mut cluster.connect(1), "INFO raft").unwrap();
-    assert!(told.contains("raft_cluster_version:7\r\nraft_newest_version:7\r\n"), "{told}");
+    assert!(told.contains("raft_cluster_version:8\r\nraft_newest_version:8\r\n"), "{told}");
 
     let old = cluster.add(Engine::Embedded);
     cluster.nodes[old].speaks = Some(BEFORE);
@@ -183,7 +133,7 @@ fn a_new_cluster_starts_at_the_newest_version_and_rejects_older_binaries() {
     let seed = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
     let refused = ask::<Value>(&mut cluster.connect(old), &seed).map_err(|error| text_of(&error));
     let refused = refused.unwrap_err();
-    assert!(refused.contains("this cluster's version is 7"), "{refused}");
+    assert!(refused.contains("this cluster's version is 8"), "{refused}");
     assert_eq!(cluster.members(0).unwrap().len(), 3);
 }
 
@@ -204,33 +154,26 @@ fn write_collections(cluster: &Cluster, index: usize) {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn cluster_version_4_runs_beside_this_one_and_can_return_until_finalization() {
-    upgrade_and_roll_back(None, 4);
+fn the_previous_cluster_version_runs_beside_this_one_and_can_return_until_finalization() {
+    upgrade_and_roll_back(None);
 }
 
 #[test]
-#[ignore = "make test-upgrade: needs an earlier release"]
-fn release_80ee39d_runs_beside_this_one_and_can_return_until_finalization() {
-    upgrade_and_roll_back(Some(release("80ee39d")), 5);
+#[ignore = "make test-upgrade: needs the previous release"]
+fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
+    upgrade_and_roll_back(Some(previous_release()));
 }
 
-#[test]
-#[ignore = "make test-upgrade: needs an earlier release"]
-fn release_a5319ab_runs_beside_this_one_and_can_return_until_finalization() {
-    upgrade_and_roll_back(Some(release("a5319ab")), 6);
-}
-
-/// `previous` is a binary whose newest cluster version is `version`. Without it, the current binary emulates one.
-fn upgrade_and_roll_back(previous: Option<PathBuf>, version: u16) {
-    let speaks = previous.is_none().then_some(version);
+/// Without the binary of the previous release, the current one emulates it.
+fn upgrade_and_roll_back(previous: Option<PathBuf>) {
+    let speaks = previous.is_none().then_some(BEFORE);
     let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
     for node in &mut cluster.nodes {
         (node.program, node.speaks) = (previous.clone(), speaks);
     }
     cluster.launch_all();
     cluster.wait_for_newest_version();
-    assert_eq!(versions(&cluster, 0), Some((version, version)));
-    let has_version_5 = version >= 5;
+    assert_eq!(versions(&cluster, 0), Some((BEFORE, BEFORE)));
     let writers = Ledgers::start(6, &cluster.ports());
     // Returns the number of subscribers that a script sees. All nodes must store the same.
     let run_script = |cluster: &Cluster, index: usize| {
@@ -250,16 +193,11 @@ fn upgrade_and_roll_back(previous: Option<PathBuf>, version: u16) {
             ask::<()>(&mut cluster.connect(index), "CONFIG SET raft.compare_interval 1s").unwrap();
         }
         writers.wait_for(200);
-        assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [u64::from(has_version_5); 3]);
+        assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [1; 3]);
         write_collections(&cluster, index);
-        assert_eq!(
-            ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild").is_ok(),
-            version >= 6
-        );
-        assert_eq!(
-            ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +sentinel|masters").is_ok(),
-            has_version_5
-        );
+        ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild +sentinel|masters")
+            .unwrap();
+        assert_eq!(versions(&cluster, index).unwrap().0, BEFORE);
         if cluster.leader() != index {
             ask::<()>(&mut cluster.connect(index), "RAFT.TIMEOUT_NOW").unwrap();
         }
@@ -274,4 +212,80 @@ fn upgrade_and_roll_back(previous: Option<PathBuf>, version: u16) {
     writers.wait_for(200);
     writers.finish().check(&mut cluster.connect(0));
     cluster.assert_equal_digests();
+    assert_refuses_to_start(&mut cluster, 0, previous, speaks);
+}
+
+fn assert_refuses_to_start(
+    cluster: &mut Cluster,
+    index: usize,
+    program: Option<PathBuf>,
+    speaks: Option<u16>,
+) {
+    cluster.stop(index);
+    (cluster.nodes[index].program, cluster.nodes[index].speaks) = (program, speaks);
+    cluster.launch(index);
+    let (code, log) = (cluster.wait_for_end(index), cluster.log(index));
+    let refusal = "the cluster has been finalized at version 8, but this binary supports versions up to 7";
+    assert!(code.is_some_and(|code| code != 0) && log.contains(refusal), "{code:?}\n{log}");
+    (cluster.nodes[index].program, cluster.nodes[index].speaks) = (None, None);
+}
+
+/// The new binary has created every file of that node.
+#[test]
+#[ignore = "make test-upgrade: needs the previous release"]
+fn a_node_that_joined_before_finalization_can_be_rolled_back() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 2], &[]);
+    cluster.nodes.iter_mut().for_each(|node| node.program = Some(previous_release()));
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    write_collections(&cluster, 0);
+    let new = cluster.add(Engine::Embedded);
+    cluster.launch(new);
+    let join = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
+    ask::<()>(&mut cluster.connect(new), &join).unwrap();
+    write_collections(&cluster, new);
+    cluster.nodes[new].program = Some(previous_release());
+    replace_program(&mut cluster, new, None);
+    write_collections(&cluster, new);
+    cluster.assert_equal_digests();
+}
+
+/// The previous release writes the older data: version 4 has the log in RocksDB, and version 6 in segments.
+#[test]
+#[ignore = "make test-upgrade: needs the previous release"]
+fn a_cluster_with_older_data_is_loading_until_a_majority_has_the_new_binary() {
+    for version in [4, 6] {
+        let engines = [Engine::Embedded, Engine::StandIn, Engine::Embedded];
+        let mut cluster = Cluster::prepare(&engines, &[("raft.request_timeout", "1s")]);
+        for node in &mut cluster.nodes {
+            (node.program, node.speaks) = (Some(previous_release()), Some(version));
+        }
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
+        let writers = Ledgers::start(6, &cluster.ports());
+        writers.wait_for(200);
+        // The nodes stop at different positions, with entries that may or may not be committed.
+        for index in 0..3 {
+            cluster.kill(index);
+            (cluster.nodes[index].program, cluster.nodes[index].speaks) = (None, None);
+        }
+
+        cluster.launch(0);
+        let mut connection = cluster.connect(0);
+        wait_for("the member", || cluster.status(0).is_some_and(|status| status.last_log > 0));
+        for line in ["SET key value", "GET key", "RAFT.CONSISTENCY eventual", "GET key"] {
+            let reply = ask::<()>(&mut connection, line).map_err(|error| text_of(&error));
+            let is_refused = reply.as_ref().is_err_and(|error| error.starts_with("LOADING "));
+            assert_eq!(is_refused, line.contains("key"), "{line}: {reply:?}");
+        }
+        for index in 1..3 {
+            cluster.launch(index);
+            wait_for("the newest version", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
+            writers.wait_for(100);
+        }
+        let ledger = writers.finish();
+        (0..3).for_each(|index| ledger.check(&mut cluster.connect(index)));
+        assert_eq!(ask::<u64>(&mut connection, "EXISTS key"), Ok(0));
+        cluster.assert_equal_digests();
+    }
 }

@@ -8,7 +8,7 @@ use redis::Connection;
 use serde_json::Value;
 use tempfile::TempDir;
 use tests::ask::{ask, wait_for, words};
-use tests::cluster::{Cluster, WAIT_TIMEOUT, binary, release};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::engine::{self, Engine};
 use tests::http;
 use tests::process::memory;
@@ -307,37 +307,4 @@ fn a_standalone_node_ends_an_endless_loop_and_restarts_without_it() {
     node.launch();
     node.wait();
     node.client().check(&[("EXISTS kept", ":1"), ("EXISTS before hidden-key after", ":0")]);
-}
-
-#[test]
-#[ignore = "make test-upgrade: needs an earlier release"]
-fn a_cluster_that_release_a5319ab_left_in_a_crash_loop_is_rescued() {
-    // The client uses node 0. On Kiwi, its node would die in a dry run, before the command is in the log.
-    let mut cluster = Cluster::prepare(&[&[Engine::Embedded], &mixed_engines()[1..]].concat(), &[]);
-    for node in &mut cluster.nodes {
-        node.program = Some(release("a5319ab"));
-        node.set("listen.password", PASSWORD);
-    }
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    let mut client = cluster.connect(0);
-    let () = ask(&mut client, &format!("SET v1 {}", "x".repeat(1 << 20))).unwrap();
-    let () = ask(&mut client, &format!("RPUSH l{}", " 1".repeat(3000))).unwrap();
-    plant(&mut client, words("SORT l GET v*"));
-    supervise(&mut cluster, "a crash loop", |_, deaths| deaths >= 9);
-
-    for node in 0..3 {
-        cluster.kill(node);
-        cluster.nodes[node].program = None;
-    }
-    cluster.launch_each();
-    let (node, position) = until_parked(&mut cluster);
-    assert!(alarm(&cluster, node).unwrap().contains("(SORT by user default)"));
-    assert_eq!(cluster.status(node).unwrap().cluster_version, 6);
-    json(ctl(&cluster, node, &format!("void {position}")));
-    assert_content(&cluster, None);
-    json(ctl(&cluster, node, "version --finalize"));
-    restart_all(&mut cluster);
-    assert_content(&cluster, None);
-    cluster.wait_for_newest_version();
 }

@@ -50,7 +50,7 @@ pub(crate) const PREFIX: &str = "segment-";
 pub(super) const KEEP_BYTES: usize = 4 * 1024 * 1024;
 
 /// The segment files in a directory.
-pub(super) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

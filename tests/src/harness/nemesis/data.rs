@@ -158,7 +158,7 @@ impl Damaged {
                 "the log was removed".to_owned()
             }
             Damage::LogCut => {
-                let newest = newest_journal(&log)?;
+                let newest = newest_segment(&log)?;
                 // Ignore the preallocated zeros after the last record.
                 let length = fs::read(&newest)?.iter().rposition(|byte| *byte != 0).unwrap_or(0) as u64;
                 fs::File::options().write(true).open(&newest)?.set_len(length * 2 / 3)?;
@@ -231,10 +231,9 @@ fn copy_dir(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// The most recently modified file of a Raft log.
-pub(super) fn newest_journal(log: &Path) -> Result<PathBuf> {
+pub(super) fn newest_segment(log: &Path) -> Result<PathBuf> {
     let files = fs::read_dir(log)?.flatten().map(|entry| entry.path());
-    let journals = files
-        .filter(|path| ["/journal-", "/segment-"].iter().any(|name| path.to_string_lossy().contains(name)));
-    let newest = journals.max_by_key(|path| fs::metadata(path).and_then(|found| found.modified()).ok());
+    let segments = files.filter(|path| path.to_string_lossy().contains("/segment-"));
+    let newest = segments.max_by_key(|path| fs::metadata(path).and_then(|found| found.modified()).ok());
     newest.ok_or_else(|| Failure::Machine(format!("{} has no file to cut", log.display())))
 }

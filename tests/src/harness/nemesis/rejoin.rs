@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 
 use super::Fault;
-use super::data::{kill, newest_journal};
+use super::data::{kill, newest_segment};
 use crate::harness::deployment::{Deployment, remove_contents};
 use crate::harness::failure::{Failure, Result};
 
@@ -35,7 +35,7 @@ impl Fault for Rejoins {
             remove_contents(disk)?;
         } else {
             let file =
-                fs::File::options().read(true).write(true).open(newest_journal(&disk.join("data/log"))?)?;
+                fs::File::options().read(true).write(true).open(newest_segment(&disk.join("data/log"))?)?;
             let mut byte = [0];
             file.read_exact_at(&mut byte, FLIPPED_BYTE)?;
             file.write_all_at(&[byte[0] ^ 1], FLIPPED_BYTE)?;

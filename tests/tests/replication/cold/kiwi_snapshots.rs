@@ -174,22 +174,3 @@ fn the_loss_of_all_kiwis_at_once_loses_nothing() {
         cluster.assert_equal_digests();
     });
 }
-
-#[test]
-#[ignore = "make test-all: slow"]
-fn nothing_is_archived_before_finalization() {
-    let mut cluster = Cluster::prepare(&[Engine::StandIn], &[("raft.incremental_snapshot_bytes", "0")]);
-    cluster.nodes[0].speaks = Some(6);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    cluster.stop(0);
-    cluster.nodes[0].speaks = None;
-    cluster.launch_all();
-    churn(&cluster, &mut tests::seed::rng());
-    // The node and then its worker check once a second.
-    std::thread::sleep(std::time::Duration::from_secs(3));
-    assert_eq!(cluster.backend(0, "snapshots"), "full");
-    run(&cluster, 0, "RAFT.CLUSTER VERSION FINALIZE");
-    wait_for("the archive", || cluster.backend(0, "snapshots") == "incremental");
-    assert_snapshot_is_complete(&cluster);
-}

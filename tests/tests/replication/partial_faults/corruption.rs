@@ -48,10 +48,9 @@ fn flip_in_log(cluster: &Cluster, index: usize) {
     flip(&path, at);
 }
 
-/// Finds [`MARKER`] in the segments or the journal.
+/// Finds [`MARKER`] in the segments.
 fn find_in_log(cluster: &Cluster, index: usize) -> (usize, PathBuf) {
-    let is_log =
-        |path: &PathBuf| ["/segment-", "/journal-"].iter().any(|name| path.to_string_lossy().contains(name));
+    let is_log = |path: &PathBuf| path.to_string_lossy().contains("/segment-");
     let found = files(&data_dir(cluster, index).join("log")).into_iter().filter(is_log).find_map(|path| {
         // The records are at the start of a preallocated file.
         let mut start = Vec::new();
@@ -143,12 +142,8 @@ fn a_log_with_a_bad_block_is_rebuilt_after_a_scrub_or_a_start() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
-    let mut cluster =
-        Cluster::prepare(&[Engine::Embedded; 3], &[("raft.keep_entries", "2")]).with_shipped_config("");
-    // Snapshots are dumps in this version.
-    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(4));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    // This storage's snapshots are dumps.
+    let mut cluster = Cluster::start_shipped(&[Engine::Redb; 3], &[("raft.keep_entries", "2")]);
     cluster.kill(2);
     let leader = cluster.leader();
     let before = cluster.status(leader).unwrap().last_log;
@@ -172,9 +167,8 @@ fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
 #[ignore = "make test-all: fault injection"]
 fn a_snapshot_that_becomes_due_while_another_is_recreated_is_taken() {
     let settings = [SCRUB[0], ("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "2")];
-    let mut cluster = Cluster::prepare(&[Engine::Embedded], &settings);
-    // Snapshots are dumps in this version, so writes continue while one is stalled.
-    cluster.nodes[0].speaks = Some(4);
+    // This storage's snapshots are dumps, so writes continue while one is stalled.
+    let mut cluster = Cluster::prepare(&[Engine::Redb], &settings);
     let disks = Disk::give_all(&mut cluster);
     cluster.launch_all();
     cluster.wait_for_newest_version();
@@ -198,11 +192,8 @@ fn a_snapshot_that_becomes_due_while_another_is_recreated_is_taken() {
 
 /// `is_flushed`: the storage holds the entries that the log loses. `restarts`: the corrupt record is not in the newest
 /// file.
-fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts: bool) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
-    cluster.nodes[0].speaks = version;
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+fn recovers_with_a_corrupt_log(is_flushed: bool, restarts: bool) {
+    let mut cluster = Cluster::start(&[Engine::Embedded]);
     write_marker(&cluster);
     if is_flushed {
         cluster.stop(0)
@@ -231,14 +222,13 @@ fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts:
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_last_survivor_is_recovered_up_to_the_corruption_in_its_log() {
-    recovers_with_a_corrupt_log(Some(4), false, false);
-    recovers_with_a_corrupt_log(None, false, false);
-    recovers_with_a_corrupt_log(None, false, true);
+    recovers_with_a_corrupt_log(false, false);
+    recovers_with_a_corrupt_log(false, true);
 }
 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_last_survivor_keeps_what_its_storage_has_beyond_the_corruption() {
-    recovers_with_a_corrupt_log(None, true, false);
-    recovers_with_a_corrupt_log(None, true, true);
+    recovers_with_a_corrupt_log(true, false);
+    recovers_with_a_corrupt_log(true, true);
 }

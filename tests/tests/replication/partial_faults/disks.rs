@@ -16,9 +16,8 @@ const SNAPSHOTS: &str = "/data/snapshots/";
 const STORAGE: &str = "/data/data/";
 const LOG: &str = "/data/log/";
 
-fn three(settings: &[(&str, &str)], version: Option<u16>) -> (Cluster, Vec<Disk>) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], settings).with_shipped_config("");
-    cluster.nodes.iter_mut().for_each(|node| node.speaks = version);
+fn three(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&[engine; 3], settings).with_shipped_config("");
     let disks = Disk::give_all(&mut cluster);
     cluster.launch_all();
     cluster.wait_for_newest_version();
@@ -36,8 +35,8 @@ fn make_cold(cluster: &mut Cluster, index: usize) {
     cluster.settle();
 }
 
-fn survives_snapshots_without_space(version: Option<u16>) {
-    let (cluster, disks) = three(&[("raft.snapshot_log_bytes", "1MiB")], version);
+fn survives_snapshots_without_space(engine: Engine) {
+    let (cluster, disks) = three(engine, &[("raft.snapshot_log_bytes", "1MiB")]);
     disks.iter().for_each(|disk| disk.inject(DiskFault::Full, SNAPSHOTS));
     write_large(&cluster, 0, 6);
     for index in 0..3 {
@@ -65,19 +64,19 @@ fn survives_snapshots_without_space(version: Option<u16>) {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_checkpoint_without_space_raises_an_alarm_and_is_retried() {
-    survives_snapshots_without_space(None);
+    survives_snapshots_without_space(Engine::Embedded);
 }
 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_dump_without_space_raises_an_alarm_and_is_retried() {
-    survives_snapshots_without_space(Some(4));
+    survives_snapshots_without_space(Engine::Redb);
 }
 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
-    let (mut cluster, disks) = three(&[("raft.keep_entries", "2")], None);
+    let (mut cluster, disks) = three(Engine::Embedded, &[("raft.keep_entries", "2")]);
     cluster.kill(2);
     let leader = cluster.leader();
     let before = cluster.status(leader).unwrap().last_log;
@@ -103,7 +102,7 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_leader_whose_storage_stalls_transfers_leadership() {
-    let (mut cluster, disks) = three(&[], None);
+    let (mut cluster, disks) = three(Engine::Embedded, &[]);
     make_cold(&mut cluster, 0);
     elect(&cluster, 0);
     disks[0].inject(DiskFault::Stalled, STORAGE);
@@ -138,7 +137,7 @@ fn a_node_with_one_cpu_still_reports_its_stalled_storage() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() {
-    let (mut cluster, disks) = three(&[], None);
+    let (mut cluster, disks) = three(Engine::Embedded, &[]);
     make_cold(&mut cluster, 0);
     elect(&cluster, 1);
     disks[0].inject(DiskFault::Stalled, STORAGE);
@@ -160,7 +159,7 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_leader_with_a_slow_disk_transfers_leadership() {
-    let (cluster, disks) = three(&[], None);
+    let (cluster, disks) = three(Engine::Embedded, &[]);
     let slow = cluster.leader();
     let other = (slow + 1) % 3;
     let writers = Writers::start(2, vec![cluster.nodes[other].port]);
@@ -178,7 +177,7 @@ fn a_leader_with_a_slow_disk_transfers_leadership() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn followers_that_wait_for_their_disks_queue_no_elections() {
-    let (cluster, disks) = three(&[], None);
+    let (cluster, disks) = three(Engine::Embedded, &[]);
     let leader = cluster.leader();
     let term = || cluster.status(leader).unwrap().term;
     let (before, followers) = (term(), [(leader + 1) % 3, (leader + 2) % 3]);
@@ -193,7 +192,7 @@ fn followers_that_wait_for_their_disks_queue_no_elections() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
-    let (cluster, disks) = three(&[], None);
+    let (cluster, disks) = three(Engine::Embedded, &[]);
     disks[0].inject(DiskFault::Stalled, "/data/log-extent");
     wait_for("a write", || ask::<()>(&mut cluster.connect(1), "SET during yes").is_ok());
     wait_for_alarm(&cluster, 1, 0, "stalled-disk");
@@ -206,7 +205,7 @@ fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_command_that_is_long_on_every_node_causes_no_handover() {
-    let (cluster, _disks) = three(&[("limits.script_instructions", "1000000000")], None);
+    let (cluster, _disks) = three(Engine::Embedded, &[("limits.script_instructions", "1000000000")]);
     let mut caller = Client::connect(cluster.nodes[0].port);
     caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
     wait_for("all to be busy for long", || {

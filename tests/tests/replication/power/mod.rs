@@ -41,13 +41,30 @@ fn cluster_rounds(scope: Scope) {
 fn cut_in_every_phase(engines: &[Engine], scope: Scope, seed: u64) {
     let mut site = Site::prepare(engines, scope, seed);
     let workload = Workload::start(&site.cluster);
-    phases::start_with_old_formats(&mut site);
-    for phase in [phases::conversion, phases::snapshot, phases::writes, phases::rotation, phases::install] {
+    phases::formation(&mut site);
+    for phase in [phases::snapshot, phases::writes, phases::rotation, phases::install] {
         workload.wait_for_progress();
         phase(&mut site);
     }
     workload.check(&site.cluster);
-    phases::check_converted(&site);
+}
+
+#[test]
+#[ignore = "make test-upgrade: needs the previous release"]
+fn older_data_survives_cuts_during_its_conversion() {
+    let mut rng = seed::rng();
+    for scope in [Scope::OneNode, Scope::AllNodes] {
+        let mut site =
+            Site::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], scope, rng.random());
+        let workload = Workload::start(&site.cluster);
+        phases::start_with_old_formats(&mut site);
+        for phase in [phases::conversion, phases::snapshot] {
+            workload.wait_for_progress();
+            phase(&mut site);
+        }
+        workload.check(&site.cluster);
+        phases::check_converted(&site);
+    }
 }
 
 #[test]

@@ -1,14 +1,10 @@
 //! The activities that a cut interrupts. Each phase fails unless a node stops at one of its file operations.
 
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
-use std::time::Duration;
-
 use rand::Rng;
 use redis::Value;
 use tests::ask::{ask, wait_for};
+use tests::cluster::previous_release;
 use tests::power::{Power, Trigger};
-use tests::raw::Client;
 
 use super::site::Site;
 
@@ -21,9 +17,8 @@ const WRITES: Trigger = Trigger { first: "write *", counted: "*", count: 40 };
 const ROTATION: Trigger = Trigger { first: "write data/log/segment-* 0", counted: LOG, count: 8 };
 const SNAPSHOT: Trigger = Trigger { first: "@(create|mkdir) data/snapshots/*", counted: STORAGE, count: 60 };
 const INSTALL: Trigger = Trigger { first: "create data/snapshots/incoming-*", counted: STORAGE, count: 200 };
-const CONVERSION: Trigger = Trigger { first: "create data/log/segment-*", counted: LOG, count: 20 };
+const CONVERSION: Trigger = Trigger { first: "mkdir data/log/converting*", counted: LOG, count: 100 };
 
-const FINALIZE: &str = "RAFT.CLUSTER VERSION FINALIZE";
 /// The last cluster version without segments, checkpoints and trees.
 const OLD_VERSION: u16 = 4;
 /// Enough for several steps of the conversion to a tree.
@@ -87,42 +82,28 @@ pub(super) fn install(site: &mut Site) {
 }
 
 pub(super) fn start_with_old_formats(site: &mut Site) {
-    site.cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(OLD_VERSION));
-    formation(site);
+    site.cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| (node.program, node.speaks) = (Some(previous_release()), Some(OLD_VERSION)));
+    site.restart();
+    site.cluster.wait_for_newest_version();
     let members: Vec<(u32, u32)> = (0..MEMBERS).map(|member| (member, member)).collect();
     let add = || redis::cmd("ZADD").arg("converted").arg(&members).exec(&mut site.cluster.connect(0)).is_ok();
     wait_for("the sorted set", add);
 }
 
-/// Cuts the power under the old formats, and again while the log switches to segments. Then starts the conversion of
+/// Cuts the power under the old formats, and again while the log is converted. Then starts the conversion of
 /// a sorted set, which the next phase interrupts before or while it is flushed.
 pub(super) fn conversion(site: &mut Site) {
     site.cut(&site.nodes());
-    site.cluster.nodes.iter_mut().for_each(|node| node.speaks = None);
-    site.restart();
+    site.cluster.nodes.iter_mut().for_each(|node| (node.program, node.speaks) = (None, None));
     let node = site.random_node();
     site.arm(node, CONVERSION);
-    finalize_until_trigger(site, node);
+    site.launch();
     site.cut_at_trigger(node);
     site.cluster.wait_for_newest_version();
     wait_for("a write", || ask::<Value>(&mut site.cluster.connect(0), "ZADD converted -1 0").is_ok());
-}
-
-/// The reply may never come, and a leader change may reject the command, so it is repeated without reading replies.
-fn finalize_until_trigger(site: &Site, node: usize) {
-    let (port, (stop, stopped)) = (site.cluster.nodes[node].port, mpsc::channel::<()>());
-    let operator = thread::spawn(move || {
-        loop {
-            let mut client = Client::connect(port);
-            client.say(FINALIZE);
-            if stopped.recv_timeout(Duration::from_secs(2)) != Err(RecvTimeoutError::Timeout) {
-                return;
-            }
-        }
-    });
-    Power::wait_for_trigger(&site.cluster, node);
-    drop(stop);
-    operator.join().unwrap();
 }
 
 pub(super) fn check_converted(site: &Site) {

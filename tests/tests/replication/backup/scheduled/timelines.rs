@@ -63,22 +63,3 @@ fn standalone_nodes_get_full_backups_each_in_its_own_timeline() {
         assert_eq!(ask::<u16>(&mut restored.connect(), "GET port").unwrap(), port);
     }
 }
-
-#[test]
-fn backups_wait_for_the_upgrade_to_be_finalized() {
-    let archive = Archive::new();
-    let mut cluster = Cluster::prepare(&[Embedded], &archive.settings(&[]));
-    cluster.nodes[0].speaks = Some(4);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    wait_for("the reason", || info(&mut cluster.connect(0), "last_error").contains("finalize the upgrade"));
-    assert!(archive.list().is_empty());
-    cluster.stop(0);
-    cluster.nodes[0].speaks = None;
-    cluster.launch_all();
-    let mut connection = cluster.connect(0);
-    let _: redis::Value = ask(&mut connection, "RAFT.CLUSTER VERSION FINALIZE").unwrap();
-    wait_for_backup(&mut connection);
-    let () = ask(&mut connection, "SET k v").unwrap();
-    assert_restores(&archive, "", &wait_until_archived(&cluster, 0));
-}
