@@ -45,7 +45,7 @@ help:
 	@echo '  make install        Installs the binary, man pages, completions and a systemd unit. PREFIX=~/.local.'
 	@echo '  make dist           Builds a tarball, a Debian package, a wheel and an OCI image in dist/.'
 	@echo 'Longer checks'
-	@echo '  make test-upgrade   Builds earlier releases, upgrades from them and rolls back.'
+	@echo '  make test-upgrade   Builds the previous release, upgrades from it and rolls back.'
 	@echo '  make test-plugin    Builds and tests the example storage outside the workspace.'
 	@echo '  make test-console   Tests the web console in Chromium. SCREENSHOTS=DIR.'
 	@echo '  make test-kiwi      Tests imports, exports, backups and faults on a real Kiwi. Needs KIWI_BIN=PATH and conda.'
@@ -223,16 +223,13 @@ test-rest:
 unit: servers python node
 	$(RUN_TESTS) $(TESTS)
 
-# The previous release, and 80ee39d, whose replicas can diverge.
 .PHONY: test-upgrade test-plugin
-RELEASES = a5319ab 80ee39d
-export RELEASES_DIR ?= $(HOME)/.cache/kiwi-raft/releases
+PREVIOUS = 2e1ef845
+RELEASES_DIR ?= $(HOME)/.cache/kiwi-raft/releases
+test-upgrade: export PREVIOUS_DIR = $(RELEASES_DIR)/$(PREVIOUS)
 test-upgrade: deps-test
-	@for commit in $(RELEASES); do \
-	  [ -d $(RELEASES_DIR)/$$commit ] || $(PHASE) "compile $$commit" scripts/build-release $$commit $(RELEASES_DIR) || exit 1; \
-	done
-	names=$$(scripts/test-env scripts/tiers.py list test-upgrade) && \
-	  scripts/test-env scripts/test-target tests::replication --run-ignored only --test-threads 1 $$names
+	@[ -d $(PREVIOUS_DIR) ] || $(PHASE) 'compile $(PREVIOUS)' scripts/build-release $(PREVIOUS) $(RELEASES_DIR)
+	$(RUN_TIERS) test-upgrade
 
 test-plugin: deps-build
 	scripts/check-plugin

@@ -2,7 +2,7 @@
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
-#   install-deps.sh test     also redis-server, redis-cli and cargo-nextest
+#   install-deps.sh test     also redis-server, redis-cli, Python and cargo-nextest
 #   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, twemproxy, Sidekiq, Predis,
 #                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
@@ -54,7 +54,10 @@ case $what in
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         ;;
     console) need_command chromium chromium ;;
-    test) need_redis ;;
+    test)
+        need_redis
+        need_command python3 python3
+        ;;
     test-all | bench)
         need_redis
         need_command tc iproute2

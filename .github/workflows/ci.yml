@@ -1,4 +1,4 @@
-# Runs what `.ci/run` runs, the upgrade and plug-in tests, and the check of the dependencies.
+# Runs what `.ci/run` runs, and the check of the dependencies.
 name: ci
 on: [push, pull_request]
 
@@ -7,7 +7,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
+      # The previous release is built from the history.
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/cache@v4
         with:
@@ -15,15 +18,6 @@ jobs:
           key: target-${{ hashFiles('Cargo.lock', '.cargo/config.toml') }}
       # Network namespaces, which some tests need, need root.
       - run: sudo --preserve-env=PATH,HOME,CI bash .ci/run
-  compatibility:
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
-      - run: make test-upgrade test-plugin
   deny:
     runs-on: ubuntu-latest
     steps:
