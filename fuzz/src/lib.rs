@@ -153,25 +153,16 @@ fn batch_seeds() -> Vec<Vec<u8>> {
     batches.iter().map(|batch| batch.raw().to_vec()).collect()
 }
 
-/// An accepted append request survives a round trip. The first byte selects the protocol version.
+/// An accepted append request survives a round trip.
 pub fn append(bytes: &[u8]) {
-    let Some((version, body)) = bytes.split_first() else { return };
-    let version = u16::from(*version) % 2 + 1;
-    let body = Bytes::copy_from_slice(body);
-    if let Some(again) = raft::network::fuzz::append_again(version, body.clone()) {
+    if let Some(again) = raft::network::fuzz::append_again(Bytes::copy_from_slice(bytes)) {
         // The input may not be canonical: any nonzero byte marks a log ID as present.
-        assert_eq!(raft::network::fuzz::append_again(version, again.clone()), Some(again));
+        assert_eq!(raft::network::fuzz::append_again(again.clone()), Some(again));
     }
 }
 
 fn append_seeds() -> Vec<Vec<u8>> {
-    (1..=2_u8)
-        .map(|version| {
-            let body =
-                raft::network::fuzz::append_sample(u16::from(version), Batch::new(7, 9, [&commands()]));
-            [&[version - 1], &body[..]].concat()
-        })
-        .collect()
+    vec![raft::network::fuzz::append_sample(Batch::new(7, 9, [&commands()])).to_vec()]
 }
 
 /// Frames decode the same wherever the input is split, and survive a round trip. The first byte is the split offset.

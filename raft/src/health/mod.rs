@@ -284,7 +284,7 @@ impl HealthMonitor {
 
     /// Stores the reports in a member's probe and returns the reply.
     pub(crate) fn answer(&self, sender: NodeId, body: &[u8]) -> Result<Vec<u8>, Malformed> {
-        let message = Message::decode(body)?;
+        let message: Message = wire::decode(body)?;
         let mut state = self.state();
         state.take(message, sender, self.me);
         // The reply must carry current clock readings.
@@ -560,7 +560,7 @@ async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Me
     let answer = pool.call(path::HEALTH, body, began + wait).await;
     let took = began.elapsed();
     match answer {
-        Ok(answer) => Ok((took, Message::decode(&answer).unwrap_or_default())),
+        Ok(answer) => Ok((took, wire::decode(&answer).unwrap_or_default())),
         // The member is starting and has no reports yet.
         Err(CallError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => {
             Ok((took, Message::default()))

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::link::Measured;
 use super::view::Fault;
-use crate::network::wire::{self, Malformed};
 use crate::report::alarms::Alarm;
 use crate::time::boot_clock::Moment;
 use crate::time::log_clock::ClockReport;
@@ -17,21 +16,13 @@ use crate::types::NodeId;
 const MAX_LINKS: usize = 64;
 
 /// A health probe, or its answer.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Message {
     pub(super) reports: Vec<Report>,
-    /// The sender's own alarms. Earlier versions neither send nor read them.
+    /// The sender's own alarms.
     pub(super) alarms: Vec<Alarm>,
-    /// The bytes that the sender can still store. Earlier versions neither send nor read them.
+    /// The bytes that the sender can still store.
     pub(super) headroom: Option<u64>,
-}
-
-impl Message {
-    pub(super) fn decode(body: &[u8]) -> Result<Self, Malformed> {
-        let (reports, rest) = wire::decode_first(body)?;
-        let (alarms, rest) = if rest.is_empty() { (Vec::new(), rest) } else { wire::decode_first(rest)? };
-        Ok(Self { reports, alarms, headroom: if rest.is_empty() { None } else { wire::decode(rest)? } })
-    }
 }
 
 /// A node's own links.

@@ -45,7 +45,7 @@ pub(crate) enum Step {
     Keys,
     /// Ends the pass, with its result if it is complete.
     End(Option<Tally>),
-    /// Answers the member's [`Bookmark`], if it has one. Release a5319ab rejects this step and the next.
+    /// Answers the member's [`Bookmark`], if it has one.
     Resume,
     /// Stores a bookmark.
     Reached(Bookmark),

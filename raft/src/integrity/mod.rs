@@ -10,9 +10,6 @@
 //! | [`witnesses`] | the members that count for a majority in any comparison |
 //! | [`guarded`] | the storage as clients see it, which forwards reads during a quarantine |
 //! | [`verdict`] | the result of comparing digests or effects |
-//!
-//! None of this needs a cluster version. A release without it answers that the path is unknown, and is left
-//! out of comparisons.
 
 pub(crate) mod bookmark;
 pub(crate) mod content;
@@ -52,9 +49,9 @@ pub(crate) enum Request {
         count: u32,
         now_ms: u64,
     },
-    /// Asks for the member's [`witnesses::Standing`]. Release a5319ab rejects it.
+    /// Asks for the member's [`witnesses::Standing`].
     Standing,
-    /// Tells the leader how long a follower needs to apply its log. Release a5319ab rejects it.
+    /// Tells the leader how long a follower needs to apply its log.
     Lagging {
         node: NodeId,
         needs: Duration,

@@ -10,27 +10,25 @@ use openraft::{CommittedLeaderId, EntryPayload, Membership};
 use super::credentials::Credentials;
 use super::frames::{self, Frame};
 use super::handshake;
-use super::version::Version;
 use super::wire::{Append, append_header, decode_append};
 use crate::TypeConfig;
 use crate::codec::encode_entry;
 use crate::types::{Entry, LogId, Members, Peer, TargetRole, Vote};
 
-fn encode(version: Version, rpc: &AppendEntriesRequest<TypeConfig>, matched: u64) -> Bytes {
-    let mut body = BytesMut::from(&append_header(version, rpc, matched, rpc.entries.len())[..]);
+fn encode(rpc: &AppendEntriesRequest<TypeConfig>, matched: u64) -> Bytes {
+    let mut body = BytesMut::from(&append_header(rpc, matched, rpc.entries.len())[..]);
     rpc.entries.iter().for_each(|entry| encode_entry(entry, &mut body));
     body.freeze()
 }
 
-/// Decodes and re-encodes an append request in a peer protocol version. Returns `None` if it is rejected.
-pub fn append_again(version: u16, body: Bytes) -> Option<Bytes> {
-    let version = Version::of(version);
-    let Append { rpc, matched } = decode_append(version, body).ok()?;
-    Some(encode(version, &rpc, matched))
+/// Decodes and re-encodes an append request. Returns `None` if it is rejected.
+pub fn append_again(body: Bytes) -> Option<Bytes> {
+    let Append { rpc, matched } = decode_append(body).ok()?;
+    Some(encode(&rpc, matched))
 }
 
 /// The body of an append request with an entry of each kind.
-pub fn append_sample(version: u16, batch: Batch) -> Bytes {
+pub fn append_sample(batch: Batch) -> Bytes {
     let id = |index| LogId::new(CommittedLeaderId::new(3, 2), index);
     let peer = Peer { raft: "a:1".to_owned(), target: TargetRole::Learner, ..Peer::default() };
     let membership = Membership::new(vec![[2].into()], Members::from([(2, Peer::default()), (7, peer)]));
@@ -42,7 +40,7 @@ pub fn append_sample(version: u16, batch: Batch) -> Bytes {
         entries: entries.collect(),
         leader_commit: Some(id(5)),
     };
-    encode(Version::of(version), &rpc, 6)
+    encode(&rpc, 6)
 }
 
 /// Decodes frames that arrive in two chunks and re-encodes them, stopping at the first invalid one.

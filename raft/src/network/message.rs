@@ -27,9 +27,9 @@ pub(crate) struct StatusReport {
     pub(crate) leads: bool,
     /// Whether this leader knows that the requester was removed from the cluster.
     pub(crate) removed: bool,
-    /// None from earlier versions.
+    /// It travels [after the report](super::wire).
     #[serde(skip)]
-    pub(crate) pace: Option<Pace>,
+    pub(crate) pace: Pace,
 }
 
 /// How fast a node works, for others to compare themselves with.

@@ -6,17 +6,16 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 
 use super::body::Outgoing;
 use super::credentials::Credentials;
-use super::gate;
 use super::peers::Peers;
 use super::pool::read_body;
-use super::version::Versions;
+use super::{gate, path};
 use crate::types::NodeId;
 
 pub(crate) const SECRET: &str = "a secret of the tests";
@@ -24,7 +23,7 @@ pub(crate) const SECRET: &str = "a secret of the tests";
 /// The body of each request, with the sender for its response.
 pub(crate) type Requests = mpsc::UnboundedReceiver<(Bytes, oneshot::Sender<Vec<u8>>)>;
 
-/// Starts node 1 with protocol version 1, which has no frames. Returns node 2's peers and node 1's address.
+/// Starts node 1, which declines frames. Returns node 2's peers and node 1's address.
 pub(crate) async fn start() -> (Peers, String, Requests) {
     start_as(1, 2).await
 }
@@ -38,6 +37,12 @@ pub(crate) async fn start_as(server: NodeId, client: NodeId) -> (Peers, String, 
     let service = service_fn(move |request: Request<Incoming>| {
         let (received, (respond, response)) = (received.clone(), oneshot::channel());
         async move {
+            if request.uri().path() == path::FRAMES {
+                return Ok(Response::builder()
+                    .status(StatusCode::NOT_FOUND)
+                    .body(Vec::new().into())
+                    .unwrap());
+            }
             if let Ok(body) = read_body(request.into_body(), usize::MAX).await {
                 drop(received.send((body, respond)));
             } else {
@@ -46,8 +51,7 @@ pub(crate) async fn start_as(server: NodeId, client: NodeId) -> (Peers, String, 
             response.await.map(|body: Vec<u8>| Response::new(Outgoing::from(body)))
         }
     });
-    let own = Credentials { versions: Versions { oldest: 1, newest: 1 }, ..credentials(server) };
-    tokio::spawn(gate::run(own, listener.into(), move |stream, _| {
+    tokio::spawn(gate::run(credentials(server), listener.into(), move |stream, _| {
         let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone());
         async move { drop(connection.await) }
     }));

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::MAX_IDLE_AGE;
 use super::body::Outgoing;
-use super::credentials::{Credentials, Verdict};
+use super::credentials::{Credentials, FENCED, Verdict};
 use super::frames::caller::{FrameSlot, PendingRequest, Unanswered};
 use super::frames::{self, RpcKind};
 use super::handshake::{self, AuthenticatedPeer, HandshakeError};
@@ -41,8 +41,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of idle connections kept. During an adoption, each relayed command uses one.
 const MAX_IDLE: usize = 100;
-/// An upper bound on the header that precedes an append's entries.
-pub(crate) const MAX_HEAD_BYTES: usize = 256;
 /// The maximum size of a response.
 const MAX_ANSWER_BYTES: usize = 1 << 30;
 
@@ -76,7 +74,7 @@ fn refusal(status: StatusCode, reason: &str) -> String {
 /// An authenticated HTTP connection and its protocol version.
 pub(crate) struct Connection {
     pub(super) sender: http1::SendRequest<Outgoing>,
-    pub(super) version: Version,
+    version: Version,
     pub(super) proof: Proof,
 }
 
@@ -156,47 +154,20 @@ impl Pool {
         deadline: Instant,
         given_up: impl Future<Output = ()>,
     ) -> Result<Bytes, CallError> {
-        let body = body.into();
-        let bytes = body.size_hint().lower();
-        self.exchange_unless(path, (bytes, |_| body), deadline, given_up).await
-    }
-
-    /// Like [`Self::call`], for a body whose format depends on the connection's protocol version. `bytes` is its size
-    /// excluding a header of less than [`MAX_HEAD_BYTES`].
-    pub(crate) async fn call_as(
-        &self,
-        path: &'static str,
-        (bytes, encode): (usize, impl FnOnce(Version) -> Outgoing),
-        deadline: Instant,
-    ) -> Result<Bytes, CallError> {
-        self.exchange_unless(
-            path,
-            ((bytes + MAX_HEAD_BYTES) as u64, encode),
-            deadline,
-            std::future::pending(),
-        )
-        .await
-    }
-
-    async fn exchange_unless(
-        &self,
-        path: &'static str,
-        (most_bytes, encode): (u64, impl FnOnce(Version) -> Outgoing),
-        deadline: Instant,
-        given_up: impl Future<Output = ()>,
-    ) -> Result<Bytes, CallError> {
         self.check_fence(path)?;
+        let body = body.into();
         let stage = Stage::default();
-        let question = RpcKind::at(path).filter(|_| most_bytes <= frames::MAX_BODY_BYTES as u64);
+        let question =
+            RpcKind::at(path).filter(|_| body.size_hint().lower() <= frames::MAX_BODY_BYTES as u64);
         let exchange = async {
             if let Some(question) = question
                 && let Some(asking) = self.frames.begin(|proof| self.is_outdated(proof))
             {
-                return self.ask(question, asking, encode, &stage).await;
+                return self.ask(question, asking, body, &stage).await;
             }
-            let (response, connection) = self.exchange(path, encode, &stage).await?;
+            let (response, connection) = self.exchange(path, body, &stage).await?;
             let answer = self.read(response).await?;
-            if question.is_some() && connection.version.has_frames() && self.frames.wants_connection() {
+            if question.is_some() && self.frames.wants_connection() {
                 crate::spawn(Arc::clone(&self.frames).upgrade(connection));
             } else {
                 self.give_back(connection);
@@ -231,10 +202,9 @@ impl Pool {
         &self,
         question: RpcKind,
         asking: PendingRequest,
-        encode: impl FnOnce(Version) -> Outgoing,
+        body: Outgoing,
         stage: &Stage,
     ) -> Result<Bytes, CallError> {
-        let body = encode(asking.version());
         self.traffic.sent(body.size_hint().lower());
         let answer = asking.ask(question, &body, || stage.set(Stage::SENT)).await;
         let answer = answer.map_err(|unanswered| match unanswered {
@@ -252,23 +222,21 @@ impl Pool {
         body: Outgoing,
     ) -> Result<(Response<Incoming>, Connection), CallError> {
         self.check_fence(path)?;
-        self.exchange(path, |_| body, &Stage::default()).await
+        self.exchange(path, body, &Stage::default()).await
     }
 
     fn check_fence(&self, path: &str) -> Result<(), CallError> {
         let is_fenced = self.credentials.fences(self.target, path);
-        if is_fenced { Err(self.not_sent(crate::network::credentials::FENCED)) } else { Ok(()) }
+        if is_fenced { Err(self.not_sent(FENCED)) } else { Ok(()) }
     }
 
     async fn exchange(
         &self,
         path: &'static str,
-        encode: impl FnOnce(Version) -> Outgoing,
+        body: Outgoing,
         stage: &Stage,
     ) -> Result<(Response<Incoming>, Connection), CallError> {
         let (mut connection, mut fresh) = self.obtain(stage).await?;
-        let version = connection.version;
-        let body = encode(version);
         self.traffic.sent(body.size_hint().lower());
         let mut request = Request::new(body);
         *request.method_mut() = Method::POST;
@@ -287,9 +255,6 @@ impl Pool {
                 }
             }
             (connection, fresh) = self.obtain(stage).await?;
-            if connection.version != version {
-                return Err(self.not_sent("the peer's protocol version has changed"));
-            }
         }
     }
 

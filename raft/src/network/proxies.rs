@@ -1,7 +1,6 @@
 //! Requests between the nodes' proxies that bypass the log, for blocked clients and Pub/Sub.
 //!
 //! The payloads are opaque here. A request goes to one member and is answered by its registered [`ProxyHandler`].
-//! A binary without proxy requests responds with 404.
 
 use std::sync::{Arc, OnceLock};
 

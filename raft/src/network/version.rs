@@ -1,54 +1,23 @@
 //! Peer protocol versions.
 //!
-//! | Version | Features |
-//! |---|---|
-//! | 1 | the base protocol |
-//! | 2 | appends carry the follower's match index; [`frames`](super::frames) |
-//!
 //! Each node supports a range of versions. The handshake exchanges both ranges and selects the newest common version
 //! for the life of the connection. If there is none, the connection closes and both nodes report it. A rolling upgrade
 //! therefore works as long as consecutive releases have overlapping ranges.
 //!
-//! [`wire`](super::wire) selects version-dependent body formats by [`Version::bodies`], so their encoders and decoders
-//! take the connection's version. In builds with debug assertions, the environment variable `SPEAK_PEER_VERSIONS=1-1`
-//! emulates an older node.
+//! In builds with debug assertions, the environment variable `SPEAK_PEER_VERSIONS=3-4` emulates a node with that range.
 
 use std::fmt;
 
 /// The versions that this binary supports.
-const SUPPORTED: Versions = Versions { oldest: 1, newest: 2 };
+const SUPPORTED: Versions = Versions { oldest: 2, newest: 2 };
 
 /// A connection's negotiated protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(u16);
 
-/// The format of version-dependent bodies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bodies {
-    /// Appends have no match index.
-    V1,
-    /// Appends carry the follower's match index.
-    V2,
-}
-
 impl Version {
     pub(crate) fn number(self) -> u16 {
         self.0
-    }
-
-    /// The body format of this version.
-    pub(crate) fn bodies(self) -> Bodies {
-        if self.0 == 1 { Bodies::V1 } else { Bodies::V2 }
-    }
-
-    /// Whether a connection can be upgraded to [`frames`](super::frames).
-    pub(crate) fn has_frames(self) -> bool {
-        self.0 >= 2
-    }
-
-    /// The version with this number, for tests of the encodings.
-    pub(crate) const fn of(number: u16) -> Self {
-        Self(number)
     }
 }
 

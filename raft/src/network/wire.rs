@@ -1,5 +1,5 @@
-//! Body encodings for each protocol [`version`](super::version). Bodies with entries or commands use custom framing, so
-//! that those are neither copied nor parsed in transit. All others use postcard.
+//! Body encodings. Bodies with entries or commands use custom framing, so that those are neither copied nor parsed in
+//! transit. All others use postcard.
 //!
 //! ```text
 //! append  := vote | log id? prev | log id? commit | matched u64 | count u32 | entry frame * count  (see crate::codec)
@@ -8,9 +8,9 @@
 //! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::time::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
 //! appended := the response, in postcard | lease promise, milliseconds, in postcard
-//! status  := the report, in postcard | busy, milliseconds, in postcard | (alarms, pace)?, in postcard
+//! status  := the report, in postcard | busy, milliseconds, in postcard | alarms and pace, in postcard
 //! ```
-//! In version 1 an append has no `matched` ([`matched`](crate::replication::matched)). All numbers are little-endian.
+//! `matched` is the follower's [match index](crate::replication::matched). All numbers are little-endian.
 
 use std::time::Duration;
 
@@ -22,7 +22,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::message::{Forwarded, StatusReport};
-use super::version::{Bodies, Version};
 use crate::TypeConfig;
 use crate::codec::decode_entry;
 use crate::dedup::decode_label;
@@ -30,9 +29,8 @@ use crate::report::status::Busy;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
-/// The length of an append header in version 1. Version 2 adds `MATCHED` bytes.
-const APPEND_HEADER: usize = 17 + 25 + 25 + 4;
-const MATCHED: usize = 8;
+/// The length of an append header.
+const APPEND_HEADER: usize = 17 + 25 + 25 + 8 + 4;
 
 /// A body cannot be decoded.
 #[derive(Debug, thiserror::Error)]
@@ -56,38 +54,26 @@ pub(crate) struct Append {
 }
 
 /// Encodes the header of an append with `entries` entries, for a follower whose match index is `matched`.
-pub(crate) fn append_header(
-    version: Version,
-    rpc: &AppendEntriesRequest<TypeConfig>,
-    matched: u64,
-    entries: usize,
-) -> Bytes {
-    let mut out = BytesMut::with_capacity(APPEND_HEADER + MATCHED);
+pub(crate) fn append_header(rpc: &AppendEntriesRequest<TypeConfig>, matched: u64, entries: usize) -> Bytes {
+    let mut out = BytesMut::with_capacity(APPEND_HEADER);
     put_vote(&rpc.vote, &mut out);
     put_log_id(rpc.prev_log_id.as_ref(), &mut out);
     put_log_id(rpc.leader_commit.as_ref(), &mut out);
-    match version.bodies() {
-        Bodies::V1 => {}
-        Bodies::V2 => out.put_u64_le(matched),
-    }
+    out.put_u64_le(matched);
     out.put_u32_le(entries as u32);
     out.freeze()
 }
 
 /// Decodes an append request; the entries' batches are slices of `body`. One with an entry that is newer than its
 /// vote is refused.
-pub(crate) fn decode_append(version: Version, mut body: Bytes) -> Result<Append, Malformed> {
-    let says_matched = match version.bodies() {
-        Bodies::V1 => false,
-        Bodies::V2 => true,
-    };
-    if body.len() < APPEND_HEADER + if says_matched { MATCHED } else { 0 } {
+pub(crate) fn decode_append(mut body: Bytes) -> Result<Append, Malformed> {
+    if body.len() < APPEND_HEADER {
         return Err(Malformed("shorter than its header".to_owned()));
     }
     let vote = get_vote(&mut body);
     let prev_log_id = get_log_id(&mut body);
     let leader_commit = get_log_id(&mut body);
-    let matched = if says_matched { body.get_u64_le() } else { 0 };
+    let matched = body.get_u64_le();
     let count = body.get_u32_le();
     let mut entries = Vec::new();
     for _ in 0..count {
@@ -111,30 +97,21 @@ pub(crate) fn encode_appended(answer: &AppendEntriesResponse<NodeId>, promise: D
     encode(&(answer, u32::try_from(promise.as_millis()).unwrap_or(0)))
 }
 
-/// Decodes an append response and its lease promise, which is zero if absent.
+/// Decodes an append response and its lease promise.
 pub(crate) fn decode_appended(body: &[u8]) -> Result<(AppendEntriesResponse<NodeId>, Duration), Malformed> {
-    let malformed = |error: postcard::Error| Malformed(error.to_string());
-    let (answer, rest) = postcard::take_from_bytes(body).map_err(malformed)?;
-    let promise_ms: u32 = if rest.is_empty() { 0 } else { postcard::from_bytes(rest).map_err(malformed)? };
+    let (answer, promise_ms): (_, u32) = decode(body)?;
     Ok((answer, Duration::from_millis(promise_ms.into())))
 }
 
-/// Encodes a status response. Earlier versions ignore what follows the report.
+/// Encodes a status response.
 pub(crate) fn encode_status(report: &StatusReport) -> Vec<u8> {
-    let mut body = encode(&(report, report.status.busy.as_millis()));
-    body.extend(report.pace.iter().flat_map(|pace| encode(&(&report.status.alarms, pace))));
-    body
+    encode(&(report, report.status.busy.as_millis(), &report.status.alarms, report.pace))
 }
 
-/// Decodes a status response. Earlier versions omit the fields after the report.
+/// Decodes a status response.
 pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
-    let (mut report, rest): (StatusReport, _) = decode_first(body)?;
-    let (busy, rest) = if rest.is_empty() { (0, rest) } else { decode_first(rest)? };
-    report.status.busy = Busy::from_millis(busy);
-    if !rest.is_empty() {
-        let (alarms, pace) = decode(rest)?;
-        (report.status.alarms, report.pace) = (alarms, Some(pace));
-    }
+    let (mut report, busy, alarms, pace): (StatusReport, _, _, _) = decode(body)?;
+    (report.status.busy, report.status.alarms, report.pace) = (Busy::from_millis(busy), alarms, pace);
     Ok(report)
 }
 
@@ -210,11 +187,6 @@ pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
     postcard::from_bytes(body).map_err(|error| Malformed(error.to_string()))
 }
 
-/// Decodes the start of a body, and returns the rest too.
-pub(crate) fn decode_first<T: DeserializeOwned>(body: &[u8]) -> Result<(T, &[u8]), Malformed> {
-    postcard::take_from_bytes(body).map_err(|error| Malformed(error.to_string()))
-}
-
 fn put_vote(vote: &Vote, out: &mut BytesMut) {
     out.put_u64_le(vote.leader_id.term);
     out.put_u64_le(vote.leader_id.node_id);
@@ -250,23 +222,22 @@ mod tests {
     use adapter::Batch;
     use openraft::EntryPayload;
 
-    const V1: Version = Version::of(1);
-    const V2: Version = Version::of(2);
-
     #[test]
-    fn a_status_appends_the_busy_time_to_its_earlier_format() {
+    fn a_status_ends_with_the_busy_time_the_alarms_and_the_pace() {
         let storage = adapter::Health { ok: true, detail: String::new(), bytes: 0 };
         let config = conf::ClusterConfig::default();
         let mut status =
             crate::report::status::NodeStatus::of_process(&config, storage, std::time::Instant::now());
         (status.process_id, status.busy) = (77, Busy::from_millis(99));
-        let body =
-            encode_status(&StatusReport { status, matched: None, leads: true, removed: false, pace: None });
-        assert_eq!(body[body.len() - 5..], [77, 0, 1, 0, 99]);
-        let busy = |body| decode_status(body).unwrap().status.busy.as_millis();
-        assert_eq!([busy(&body), busy(&body[..body.len() - 1])], [99, 0]);
-        // As an earlier version reads it.
-        assert!(decode::<StatusReport>(&body).unwrap().leads);
+        let body = encode_status(&StatusReport {
+            status,
+            matched: None,
+            leads: true,
+            removed: false,
+            pace: Default::default(),
+        });
+        assert_eq!(body[body.len() - 8..], [77, 0, 1, 0, 99, 0, 0, 0]);
+        assert_eq!(decode_status(&body).unwrap().status.busy.as_millis(), 99);
     }
 
     fn request() -> AppendEntriesRequest<TypeConfig> {
@@ -285,8 +256,8 @@ mod tests {
         }
     }
 
-    fn encoded(version: Version, rpc: &AppendEntriesRequest<TypeConfig>) -> Bytes {
-        let mut body = BytesMut::from(&append_header(version, rpc, 5, rpc.entries.len())[..]);
+    fn encoded(rpc: &AppendEntriesRequest<TypeConfig>) -> Bytes {
+        let mut body = BytesMut::from(&append_header(rpc, 5, rpc.entries.len())[..]);
         rpc.entries.iter().for_each(|entry| encode_entry(entry, &mut body));
         body.freeze()
     }
@@ -294,17 +265,15 @@ mod tests {
     #[test]
     fn an_append_request_round_trips() {
         let rpc = request();
-        for (version, says) in [(V1, 0), (V2, 5)] {
-            let Append { rpc: seen, matched } = decode_append(version, encoded(version, &rpc)).unwrap();
-            assert_eq!((format!("{rpc:?}"), says), (format!("{seen:?}"), matched));
-        }
+        let Append { rpc: seen, matched } = decode_append(encoded(&rpc)).unwrap();
+        assert_eq!((format!("{rpc:?}"), 5), (format!("{seen:?}"), matched));
     }
 
     #[test]
-    fn the_version_1_append_format_is_stable() {
-        let header = append_header(V1, &request(), 5, 2);
-        assert_eq!(header.len(), 71);
-        assert_eq!(header[67..], [2, 0, 0, 0], "the number of entries right behind the log ids");
+    fn the_append_format_is_stable() {
+        let header = append_header(&request(), 5, 2);
+        assert_eq!(header.len(), 79);
+        assert_eq!(header[67..], [5, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0], "the match index and the count");
     }
 
     #[test]
@@ -313,24 +282,22 @@ mod tests {
         let mut rpc = request();
         rpc.entries.push(Entry { log_id: id(4, 1, 9), payload: EntryPayload::Blank });
         assert_eq!(newer_than_vote(&rpc), Some(id(4, 1, 9)));
-        let refused = decode_append(V2, encoded(V2, &rpc)).unwrap_err().to_string();
+        let refused = decode_append(encoded(&rpc)).unwrap_err().to_string();
         assert!(refused.contains("is newer than the vote"), "{refused}");
         // Also refused: a higher leader ID in the same term, and a newer previous log ID.
         rpc.entries = vec![Entry { log_id: id(3, 3, 7), payload: EntryPayload::Blank }];
-        assert!(decode_append(V2, encoded(V2, &rpc)).is_err());
+        assert!(decode_append(encoded(&rpc)).is_err());
         (rpc.entries, rpc.prev_log_id) = (Vec::new(), Some(id(4, 1, 8)));
-        assert!(decode_append(V2, encoded(V2, &rpc)).is_err());
+        assert!(decode_append(encoded(&rpc)).is_err());
         rpc.vote = Vote::new_committed(4, 1);
-        assert!(decode_append(V2, encoded(V2, &rpc)).is_ok());
+        assert!(decode_append(encoded(&rpc)).is_ok());
     }
 
     #[test]
     fn bodies_cut_anywhere_are_errors_and_not_panics() {
-        for version in [V1, V2] {
-            let body = encoded(version, &request());
-            for length in 0..body.len() {
-                assert!(decode_append(version, body.slice(..length)).is_err(), "cut at {length}");
-            }
+        let body = encoded(&request());
+        for length in 0..body.len() {
+            assert!(decode_append(body.slice(..length)).is_err(), "cut at {length}");
         }
         let mut group = CommandBuffer::default();
         group.push(&[b"GET", b"k"]);
@@ -347,15 +314,12 @@ mod tests {
     }
 
     #[test]
-    fn an_append_response_round_trips_and_a_missing_promise_is_zero() {
+    fn an_append_response_round_trips() {
         let promise = Duration::from_millis(600);
         for answer in [AppendEntriesResponse::Success, AppendEntriesResponse::HigherVote(Vote::new(5, 9))] {
             let body = encode_appended(&answer, promise);
             let (seen, promised) = decode_appended(&body).unwrap();
             assert_eq!((format!("{seen:?}"), promised), (format!("{answer:?}"), promise));
-            assert_eq!(decode_appended(&encode(&answer)).unwrap().1, Duration::ZERO);
-            // A version without lease promises reads only the response.
-            assert!(decode::<AppendEntriesResponse<NodeId>>(&body).is_ok());
         }
         assert!(decode_appended(&[]).is_err());
     }

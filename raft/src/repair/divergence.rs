@@ -10,9 +10,9 @@ use crate::start_error::StartError;
 use crate::types::NodeId;
 
 /// Marks a storage that has diverged and is not rebuilt yet. It says how that was found, and on a second line which
-/// members have the right content. Release 80ee39d writes only the first line, and refuses to start with the file.
+/// members have the right content.
 pub(super) const NOTE: &str = "diverged";
-/// Follows the members for [`Fault::settles_dispute`]. Release a5319ab ignores it.
+/// Follows the members for [`Fault::settles_dispute`].
 const SETTLES: &str = "settles";
 
 /// Records that the storage in this data directory has diverged.

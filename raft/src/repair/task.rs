@@ -57,7 +57,7 @@ impl Repair {
         if self.begin(Fault { settles_dispute: self.replica.quarantine.is_in_dispute(), ..fault }).await {
             return Ok(());
         }
-        let reason = format!("node {source} is down, runs another release, or is being rebuilt itself");
+        let reason = format!("node {source} is down or is being rebuilt itself");
         Err(ChangeError::Refused(reason))
     }
 

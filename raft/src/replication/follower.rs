@@ -124,12 +124,9 @@ impl ReplicationTarget {
         self.contact.check(&self.pool, self.id, rpc.vote).await?;
         let (sent, vote) = (Lease::now(), rpc.vote);
         let matched = self.matched.of(self.id, vote);
-        let bytes = entries.bytes();
-        let encode = |version| {
-            let header = wire::append_header(version, rpc, matched, entries.count);
-            Outgoing::new(std::iter::once(header).chain(entries.slices))
-        };
-        let answer = self.pool.call_as(path::APPEND, (bytes, encode), deadline).await?;
+        let header = wire::append_header(rpc, matched, entries.count);
+        let body = Outgoing::new(std::iter::once(header).chain(entries.slices));
+        let answer = self.pool.call(path::APPEND, body, deadline).await?;
         let (answer, promise) = wire::decode_appended(&answer).map_err(|error| self.pool.lost(error))?;
         if let Some(sent) = sent.filter(|_| !matches!(answer, AppendEntriesResponse::HigherVote(_))) {
             self.lease.promised(vote, self.id, sent, promise);

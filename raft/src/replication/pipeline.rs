@@ -29,9 +29,10 @@ use crate::TypeConfig;
 use crate::host::{Bug, has_bug};
 use crate::log_store::LogReader;
 use crate::network::frames;
-use crate::network::pool::MAX_HEAD_BYTES;
 use crate::types::{Entry, LogId, NodeId, Vote};
 
+/// An upper bound on the header that precedes an append's entries.
+const MAX_HEAD_BYTES: usize = 256;
 /// The maximum size of one append's entries.
 const MAX_APPEND_BYTES: usize = frames::MAX_BODY_BYTES - MAX_HEAD_BYTES;
 /// The rest of the connection's capacity is for reads and votes.

@@ -197,7 +197,7 @@ impl Alarms {
     }
 }
 
-/// Serializes a list in JSON, and as nothing in the binary format that earlier versions read.
+/// Serializes a list in JSON, and as nothing in the binary format between nodes.
 pub(crate) mod in_json_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

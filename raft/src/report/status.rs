@@ -48,8 +48,8 @@ impl Role {
 
 /// For how long a node has been applying one long command, if it is.
 ///
-/// In JSON this is milliseconds, 0 if the node is not busy. In the binary format between nodes it takes no bytes, so
-/// that earlier versions can read a [`NodeStatus`]; the answer to a status request carries it at its end instead.
+/// In JSON this is milliseconds, 0 if the node is not busy. In the binary format between nodes it takes no bytes;
+/// the answer to a status request carries it at its end instead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Busy(u64);
 
@@ -126,7 +126,7 @@ pub struct NodeStatus {
     pub storage_kind: String,
     /// The cluster version, as far as it has applied; 0 without a cluster.
     pub cluster_version: u16,
-    /// The newest cluster version that its binary supports; 0 if the binary predates cluster versions.
+    /// The newest cluster version that its binary supports.
     pub newest_version: u16,
     /// The release version of its binary.
     pub program: String,

@@ -157,7 +157,7 @@ impl Server {
         mut request: Request<Incoming>,
         upgrade: &Mutex<Option<OnUpgrade>>,
     ) -> Result<Response<Outgoing>, Infallible> {
-        if request.uri().path() == path::FRAMES && !caller.joins && caller.version.has_frames() {
+        if request.uri().path() == path::FRAMES && !caller.joins {
             *upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(hyper::upgrade::on(&mut request));
             return Ok(switch_to_frames());
         }
@@ -250,10 +250,7 @@ impl Server {
             }
             path::HEALTH => Ok(node.health().answer(sender, &small(body).await?)?.into()),
             path::DIGESTS => {
-                let body = small(body).await?;
-                let (behind, rest): (Vec<u64>, _) = wire::decode_first(&body)?;
-                // Earlier versions do not ask for hashes, and ignore them.
-                let after: Vec<u64> = if rest.is_empty() { Vec::new() } else { wire::decode(rest)? };
+                let (behind, after): (Vec<u64>, Vec<u64>) = wire::decode(&small(body).await?)?;
                 Ok(wire::encode(&(node.digests(&behind), node.hashes(&after))).into())
             }
             path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),

@@ -34,7 +34,7 @@ impl Server {
         Ok(match question {
             RpcKind::Append => {
                 let bytes = body.len();
-                let mut append = wire::decode_append(caller.version, body)?;
+                let mut append = wire::decode_append(body)?;
                 // A declined append still counts as a heartbeat.
                 let is_declined = !append.rpc.entries.is_empty() && node.declines(bytes);
                 if is_declined {

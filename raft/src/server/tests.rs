@@ -206,8 +206,8 @@ async fn an_append_newer_than_its_vote_is_refused_and_is_not_a_heartbeat() {
         entries: Vec::new(),
         leader_commit: None,
     };
-    let encode = |version| wire::append_header(version, &rpc, 0, 0).into();
-    let answer = pool(of(2, "c"), 1, address).call_as(path::APPEND, (0, encode), soon()).await;
+    let answer =
+        pool(of(2, "c"), 1, address).call(path::APPEND, wire::append_header(&rpc, 0, 0), soon()).await;
     assert!(matches!(answer, Err(CallError::Refused { status: StatusCode::BAD_REQUEST, .. })), "{answer:?}");
     assert!(!elections.has_leader());
 }
@@ -359,18 +359,6 @@ async fn a_silent_framed_connection_is_replaced_after_a_timeout() {
     assert!(!pool.has_frames());
     confirm(&pool, Vote::default()).await.unwrap();
     until_framed(&pool).await;
-}
-
-#[tokio::test]
-async fn a_version_1_connection_is_never_upgraded() {
-    let (address, _) = serve(Vote::default()).await;
-    let versions = crate::network::version::Versions { oldest: 1, newest: 1 };
-    let pool = pool(Credentials { versions, ..of(2, "c") }, 1, address);
-    for _ in 0..10 {
-        confirm(&pool, Vote::default()).await.unwrap();
-        tokio::task::yield_now().await;
-        assert!(!pool.has_frames());
-    }
 }
 
 #[tokio::test]

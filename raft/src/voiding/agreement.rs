@@ -260,7 +260,7 @@ fn check(
         "wait for them, or use FORCE (--force) to void the command even if they have applied it"
     };
     Err(ChangeError::Refused(format!(
-        "the nodes {missing:?} are down, run an earlier release or are executing entry {}: {advice}",
+        "the nodes {missing:?} are down or are executing entry {}: {advice}",
         void.index
     )))
 }

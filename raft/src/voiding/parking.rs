@@ -239,7 +239,7 @@ impl Voiding {
             matched: None,
             leads: false,
             removed: false,
-            pace: Some(Pace::default()),
+            pace: Pace::default(),
         })
     }
 

@@ -195,7 +195,7 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
         (raft(&cluster, guesses), "its cluster.secret differs"),
         (
             raft(&cluster, speaks_newer),
-            "it supports versions 3 to 4 of the peer protocol, and this node supports versions 1 to 2",
+            "it supports versions 3 to 4 of the peer protocol, and this node supports version 2",
         ),
     ];
     for (address, reason) in &wrong {

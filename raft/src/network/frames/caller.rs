@@ -17,7 +17,6 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Frame, FrameReader, MAX_IN_FLIGHT, PROTOCOL, RpcKind, encode};
 use crate::network::body::Outgoing;
 use crate::network::pool::{Connection, Proof};
-use crate::network::version::Version;
 use crate::network::{MAX_IDLE_AGE, path};
 
 /// How long an upgrade may take.
@@ -89,7 +88,7 @@ impl FrameSlot {
 }
 
 async fn upgrade(connection: Connection) -> Option<Frames> {
-    let Connection { mut sender, version, proof } = connection;
+    let Connection { mut sender, proof, .. } = connection;
     let mut request = Request::new(Outgoing::from(Bytes::new()));
     *request.method_mut() = Method::POST;
     *request.uri_mut() = Uri::from_static(path::FRAMES);
@@ -101,12 +100,11 @@ async fn upgrade(connection: Connection) -> Option<Frames> {
         return None;
     }
     let upgraded = hyper::upgrade::on(response).await.ok()?.downcast::<TokioIo<Stream>>().ok()?;
-    Some(Frames::start(upgraded.io.into_inner(), &upgraded.read_buf, version, proof))
+    Some(Frames::start(upgraded.io.into_inner(), &upgraded.read_buf, proof))
 }
 
 /// A framed connection. It closes when its last reference is dropped.
 struct Frames {
-    version: Version,
     proof: Proof,
     writer: SharedWriter,
     answers: Arc<PendingResponses>,
@@ -123,12 +121,12 @@ struct Writer {
 }
 
 impl Frames {
-    fn start(stream: Stream, arrived: &[u8], version: Version, proof: Proof) -> Self {
+    fn start(stream: Stream, arrived: &[u8], proof: Proof) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         let writer = Arc::new(tokio::sync::Mutex::new(Writer { connection: writer, is_cut: false }));
         let answers = Arc::new(PendingResponses::new());
         let reading = read(FrameReader::new(reader, arrived), Arc::clone(&answers), Arc::clone(&writer));
-        Self { version, proof, writer, answers, _reader: AbortOnDropHandle::new(crate::spawn(reading)) }
+        Self { proof, writer, answers, _reader: AbortOnDropHandle::new(crate::spawn(reading)) }
     }
 }
 
@@ -244,11 +242,6 @@ impl PendingRequest {
         waiting.askers.insert(number, sender);
         drop(waiting);
         Some(Self { frames: Arc::clone(frames), number, began, answer })
-    }
-
-    /// The connection's protocol version.
-    pub(crate) fn version(&self) -> Version {
-        self.frames.version
     }
 
     /// Sends the request and waits for the response. Calls `leaves` just before writing the first byte.

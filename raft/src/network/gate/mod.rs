@@ -31,7 +31,6 @@ use self::unauthenticated::{Block, PendingHandshakes};
 use super::credentials::{Credentials, Verdict};
 use super::handshake::{self, HandshakeError};
 use super::secret::Key;
-use super::version::Version;
 use crate::host::socket::{PeerListener, Socket};
 use crate::types::NodeId;
 
@@ -44,8 +43,6 @@ pub(crate) struct Caller {
     pub(crate) node: NodeId,
     /// Whether the peer belongs to no cluster, in which case it may only request to join.
     pub(crate) joins: bool,
-    /// The negotiated protocol version.
-    pub(crate) version: Version,
 }
 
 /// A connection that has completed the handshake.
@@ -157,7 +154,7 @@ async fn prove(
         other => (other, None),
     };
     proven.welcome(&mut stream, &me, verdict).await.map_err(|error| why(&error))?;
-    let caller = Caller { node: claim.node, joins: claim.is_without_cluster(), version: proven.version };
+    let caller = Caller { node: claim.node, joins: claim.is_without_cluster() };
     match slot {
         Some(slot) => Ok(Passed { stream, caller, slot, root: proven.root }),
         None => Err(RefusalReason::Verdict(verdict)),

@@ -115,7 +115,6 @@ pub(crate) struct AuthenticatedCaller {
     keys: Keys,
     encoded: Vec<u8>,
     pub(crate) claim: Claim,
-    pub(crate) version: Version,
 }
 
 /// Runs the listener's side: sends this node's proof, then verifies the caller's. Calls `greeted` once a valid hello
@@ -148,7 +147,7 @@ where
     if !keys.0.verifies(CALLER, &[&encoded], &proof) {
         return Err(HandshakeError::Secret);
     }
-    Ok(AuthenticatedCaller { root, keys, encoded, claim, version })
+    Ok(AuthenticatedCaller { root, keys, encoded, claim })
 }
 
 impl AuthenticatedCaller {

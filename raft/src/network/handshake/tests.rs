@@ -23,14 +23,11 @@ fn speaking(credentials: Credentials, oldest: u16, newest: u16) -> Credentials {
 }
 
 /// Runs the listener's side, including the verdict.
-async fn listen(
-    mut stream: DuplexStream,
-    me: &Credentials,
-) -> Result<(Claim, Verdict, Version), HandshakeError> {
+async fn listen(mut stream: DuplexStream, me: &Credentials) -> Result<(Claim, Verdict), HandshakeError> {
     let proven = answer(&mut stream, me, || {}).await?;
     let verdict = me.judge(&proven.claim);
     proven.welcome(&mut stream, me, verdict).await?;
-    Ok((proven.claim, verdict, proven.version))
+    Ok((proven.claim, verdict))
 }
 
 async fn dial(
@@ -41,7 +38,7 @@ async fn dial(
     call(&mut stream, me, target).await
 }
 
-type Outcome = (Result<AuthenticatedPeer, HandshakeError>, Result<(Claim, Verdict, Version), HandshakeError>);
+type Outcome = (Result<AuthenticatedPeer, HandshakeError>, Result<(Claim, Verdict), HandshakeError>);
 
 /// The handshake of two nodes that reach each other directly.
 async fn meet(caller: &Credentials, target: NodeId, listener: &Credentials) -> Outcome {
@@ -100,8 +97,8 @@ fn honest(_: usize, byte: u8) -> Option<u8> {
 #[tokio::test]
 async fn two_members_authenticate_each_other() {
     let (met, listened) = meet(&of(2, "c"), 1, &of(1, "c")).await;
-    let (met, (claim, verdict, version)) = (met.unwrap(), listened.unwrap());
-    assert_eq!((met.verdict, met.node, &*met.cluster, met.version), (Verdict::Welcome, 1, "c", version));
+    let (met, (claim, verdict)) = (met.unwrap(), listened.unwrap());
+    assert_eq!((met.verdict, met.node, &*met.cluster, met.version.number()), (Verdict::Welcome, 1, "c", 2));
     assert_eq!((verdict, claim), (Verdict::Welcome, of(2, "c").claim(1)));
 }
 
@@ -128,7 +125,7 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
     // A caller without the secret ignores the listener's proof and continues with a guessed key.
     let (mut near, far) = duplex(4096);
     let stranger = async {
-        let hello = Hello { versions: Versions { oldest: 1, newest: 1 }, nonce: [7; 32] };
+        let hello = Hello { versions: Versions::spoken(), nonce: [7; 32] };
         near.write_all(&hello.encode()).await.unwrap();
         let challenge = Challenge::read(&mut near).await.unwrap();
         frame::read_tag(&mut near).await.unwrap();
@@ -221,7 +218,7 @@ async fn any_flipped_bit_or_truncation_fails_the_handshake() {
 #[tokio::test]
 async fn the_newest_common_version_is_chosen_or_both_sides_report_the_mismatch() {
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 2, 5)).await;
-    assert_eq!((met.unwrap().version.number(), listened.unwrap().2.number()), (2, 2));
+    assert_eq!((met.unwrap().version.number(), listened.unwrap().1), (2, Verdict::Welcome));
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 3, 4)).await;
     let said = met.unwrap_err().to_string();
     assert!(

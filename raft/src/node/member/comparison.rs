@@ -6,7 +6,7 @@
 //! |---|---|
 //! | the running hash of the log | it is [refused](crate::node::member::log_check) |
 //! | the [effects] of recent entries | its storage is [rebuilt](crate::repair::task) |
-//! | the stored digest of what scripts have written, which earlier releases also compare | the same |
+//! | the stored digest of what scripts have written | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
 //! Only [witnesses](crate::integrity::witnesses) count for that majority. Without one, the member raises an alarm and
@@ -244,8 +244,8 @@ impl Comparison {
             let (pool, body) = (self.replica.leadership.peer(id), body.clone());
             asking.spawn(async move {
                 let answer = pool?.call(path::DIGESTS, body, deadline).await.ok()?;
-                let (digests, rest) = wire::decode_first(&answer).ok()?;
-                Some(((id, digests), (id, wire::decode(rest).unwrap_or_default())))
+                let (digests, hashes) = wire::decode(&answer).ok()?;
+                Some(((id, digests), (id, hashes)))
             });
         }
         let (answers, hashes): (Answers, Answers) = asking.join_all().await.into_iter().flatten().unzip();

@@ -68,7 +68,7 @@ impl Reporter {
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
         let removed = self.replica.has_removed(asker);
         let log_write = self.replica.log.durable().recent_writes().map(|writes| writes.median);
-        let pace = Some(Pace { log_write, long_run: self.busy.last_long_run() });
+        let pace = Pace { log_write, long_run: self.busy.last_long_run() };
         StatusReport { status, matched: matched.map(|log_id| log_id.index), leads, removed, pace }
     }
 

@@ -153,16 +153,14 @@ impl Watchdog {
 
         let wait = wait.filter(|_| applied_index(&self.replica.progress.borrow()) == applied);
         let ahead = select(&reports, |report| {
-            wait.zip(report.pace).is_some_and(|(wait, pace)| wait.is_outrun_by(report.status.applied, pace))
+            wait.is_some_and(|wait| wait.is_outrun_by(report.status.applied, report.pace))
         });
         let stalled = ahead.first().map(|peer| {
             format!("the storage is stalled after entry {applied}, while node {peer} makes progress")
         });
         self.alarms.set(Kind::StalledStorage, stalled.as_ref());
 
-        let mut faster = select(&reports, |report| {
-            write.zip(report.pace).is_some_and(|(own, pace)| writes_faster(own, pace))
-        });
+        let mut faster = select(&reports, |report| write.is_some_and(|own| writes_faster(own, report.pace)));
         // Unless the faster nodes form a quorum, every majority includes this disk, whichever node is the leader.
         if !is_quorum(&self.replica.leadership.voters(), &faster) {
             faster.clear();

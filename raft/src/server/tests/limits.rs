@@ -10,23 +10,16 @@ use crate::snapshot::transfer::protocol::Head;
 async fn a_body_reaches_its_handler_up_to_the_limit_of_its_path() {
     let (address, _) = serve(Vote::default()).await;
     let pool = pool(of(2, "c"), 1, address);
-    let framed_append = MAX_BODY_BYTES - crate::network::pool::MAX_HEAD_BYTES;
-    for (path, threshold, limit) in [
-        (path::CONFIRM, SMALL_BODY_BYTES, SMALL_BODY_BYTES),
-        (path::APPEND, framed_append, BODY_LIMIT),
-        (path::APPEND, MAX_BODY_BYTES, BODY_LIMIT),
-    ] {
+    for (path, threshold, limit) in
+        [(path::CONFIRM, SMALL_BODY_BYTES, SMALL_BODY_BYTES), (path::APPEND, MAX_BODY_BYTES, BODY_LIMIT)]
+    {
         for size in threshold - 1..=threshold + 1 {
             until_framed(&pool).await;
             // The handler rejects the zeros as malformed, which shows that it received them.
             let expected = if size > limit { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
-            let plain = pool.call(path, vec![0; size], soon()).await;
-            let versioned = pool.call_as(path, (size, |_| vec![0; size].into()), soon()).await;
-            for result in [plain, versioned] {
-                let is_expected =
-                    matches!(result, Err(CallError::Refused { status, .. }) if status == expected);
-                assert!(is_expected, "{size} bytes to {path}: {result:?}");
-            }
+            let result = pool.call(path, vec![0; size], soon()).await;
+            let is_expected = matches!(result, Err(CallError::Refused { status, .. }) if status == expected);
+            assert!(is_expected, "{size} bytes to {path}: {result:?}");
         }
     }
 }

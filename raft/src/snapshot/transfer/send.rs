@@ -92,8 +92,8 @@ async fn send_files(
     let Some((offer, links)) = offered else { return Ok(None) };
     let answer = pool.call(path::SNAPSHOT_FILES, wire::encode(&offer), Instant::now() + STALLED_AFTER).await;
     let arrived: Option<Vec<u64>> = match answer {
-        // Release a5319ab does not know the path.
-        Err(CallError::Refused { status: StatusCode::NOT_FOUND | StatusCode::PAYLOAD_TOO_LARGE, .. }) => None,
+        // The list of files is too long for one request.
+        Err(CallError::Refused { status: StatusCode::PAYLOAD_TOO_LARGE, .. }) => None,
         answer => wire::decode(&answer?).map_err(|error| pool.lost(error))?,
     };
     let (Some(arrived), Offer { mut head, files, .. }) = (arrived, offer) else { return Ok(None) };

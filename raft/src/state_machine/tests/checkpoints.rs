@@ -165,7 +165,7 @@ async fn receive(requests: &mut mock::Requests, mut received: Vec<u8>) -> Vec<u8
     requests.recv().await.unwrap().1.send(wire::encode(&None::<Vec<u64>>)).unwrap();
     loop {
         let (body, respond) = requests.recv().await.unwrap();
-        let (head, content): (Head, _) = wire::decode_first(&body[4..]).unwrap();
+        let (head, content): (Head, _) = postcard::take_from_bytes(&body[4..]).unwrap();
         assert_eq!(head.from, received.len() as u64);
         received.extend_from_slice(content);
         respond.send(wire::encode(&(DONE, openraft::raft::SnapshotResponse::new(head.vote)))).unwrap();
