@@ -41,6 +41,7 @@ pub(crate) enum Request {
     /// A step of the comparison with this id.
     Content(u64, content::Step),
     Read(guarded::Forwarded),
+    /// How the previous release asks for a snapshot.
     Fetch(fetch::Wanted),
     /// Commands that are about to be proposed, for [`adapter::Adapter::prefetch`] once `index` is applied.
     Prefetch {
@@ -73,4 +74,15 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     }
     let answers = asking.join_all().await.into_iter().flatten();
     answers.filter_map(|(id, answer)| Some((id, wire::decode(&answer).ok()?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fetch_keeps_its_variant_number() {
+        let wanted = fetch::Wanted { index: 7, is_chosen: true };
+        assert_eq!(wire::encode(&Request::Fetch(wanted)), wire::encode(&(fetch::FETCH_VARIANT, wanted)));
+    }
 }

@@ -30,6 +30,15 @@ pub(crate) async fn start() -> (Peers, String, Requests) {
 
 /// Like [`start`], with other ids.
 pub(crate) async fn start_as(server: NodeId, client: NodeId) -> (Peers, String, Requests) {
+    start_without(server, client, path::FRAMES).await
+}
+
+/// Like [`start_as`], for a peer that does not serve the path `unknown`.
+pub(crate) async fn start_without(
+    server: NodeId,
+    client: NodeId,
+    unknown: &'static str,
+) -> (Peers, String, Requests) {
     let credentials = |node| Credentials::new(node, "c", SECRET).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -37,7 +46,7 @@ pub(crate) async fn start_as(server: NodeId, client: NodeId) -> (Peers, String, 
     let service = service_fn(move |request: Request<Incoming>| {
         let (received, (respond, response)) = (received.clone(), oneshot::channel());
         async move {
-            if request.uri().path() == path::FRAMES {
+            if [path::FRAMES, unknown].contains(&request.uri().path()) {
                 return Ok(Response::builder()
                     .status(StatusCode::NOT_FOUND)
                     .body(Vec::new().into())

@@ -67,6 +67,8 @@ pub mod path {
     pub const SNAPSHOT_OFFSET: &str = "/raft/snapshot/offset";
     /// Offers the files of a checkpoint.
     pub const SNAPSHOT_FILES: &str = "/raft/snapshot/files";
+    /// Asks for the newest snapshot, or for its rest.
+    pub const SNAPSHOT_FETCH: &str = "/raft/snapshot/fetch";
     /// Whether a vote is still the highest that the peer has seen.
     pub const CONFIRM: &str = "/raft/confirm";
     /// Forwards commands to the leader.

@@ -120,6 +120,10 @@ impl Pool {
         Self { target, place, credentials, traffic, opened_ms, idle, frames }
     }
 
+    pub(crate) const fn target(&self) -> NodeId {
+        self.target
+    }
+
     /// The member's address in the membership.
     pub(crate) fn address(&self) -> &str {
         self.place.address()

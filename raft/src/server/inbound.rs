@@ -14,6 +14,8 @@ use crate::network::message::{
 };
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
+use crate::snapshot::transfer::fetch::Wanted;
+use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Peer, Vote};
@@ -45,6 +47,8 @@ pub(crate) trait Inbound: Recipient {
     fn digests(&self, behind: &[u64]) -> Vec<Option<u64>>;
     /// Handles a request to compare or rebuild a replica.
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>>;
+    /// A snapshot for a peer that rebuilds its storage, after the part that has `arrived`.
+    fn fetch(&self, wanted: Wanted, arrived: Option<Head>) -> Boxed<'_, Result<Outgoing, String>>;
     /// Whether this node has no disk space for an append of this size, which the others can commit without it.
     fn declines(&self, bytes: usize) -> bool;
     /// Gives access to the handler for proxy requests.

@@ -14,6 +14,7 @@
 //! | `/raft/pre-vote` | whether this node would vote for the sender; changes nothing |
 //! | `/raft/snapshot/offset` | the bytes received of an interrupted snapshot transfer |
 //! | `/raft/snapshot/files` | the bytes received of each offered file, if this node's storage can use them |
+//! | `/raft/snapshot/fetch` | this node's newest snapshot, or its rest, for a peer that rebuilds its storage |
 //! | `/raft/give-way` | one byte: 1 if this node has yielded to the vote in the body, which ends its leader's lease |
 //! | `/raft/elect` | empty; this node starts an election for the outgoing leader whose vote is in the body |
 //! | `/raft/confirm` | one byte: 1 if the vote in the body is this node's current vote; never waits for openraft |
@@ -229,6 +230,10 @@ impl Server {
                 let accepted = self.receiving.offered(sender, &**node, offer).await;
                 Ok(wire::encode(&accepted.inspect_err(|error| error.report(&**node))?).into())
             }
+            path::SNAPSHOT_FETCH => {
+                let (wanted, arrived) = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
+                node.fetch(wanted, arrived).await.map_err(unavailable)
+            }
             path::PROPOSE => {
                 let groups = wire::decode_groups(&read_body(body, self.max_body_bytes).await?)?;
                 Ok(wire::encode(&node.propose(sender, groups).await).into())
@@ -256,9 +261,7 @@ impl Server {
             path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
             path::INTEGRITY => {
                 let request = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
-                node.integrity(request)
-                    .await
-                    .map_err(|reason| Failure(StatusCode::SERVICE_UNAVAILABLE, reason))
+                node.integrity(request).await.map_err(unavailable)
             }
             path::PROXY => {
                 let question = read_body(body, self.max_body_bytes).await?;
@@ -304,14 +307,18 @@ fn switch_to_frames() -> Response<Outgoing> {
     response
 }
 
+fn unavailable(reason: String) -> Failure {
+    Failure(StatusCode::SERVICE_UNAVAILABLE, reason)
+}
+
 /// The error for requests that arrive before a node is attached.
 fn starting() -> Failure {
-    Failure(StatusCode::SERVICE_UNAVAILABLE, "this node is starting".to_owned())
+    unavailable("this node is starting".to_owned())
 }
 
 /// The error for a peer that may disagree about voided commands.
 fn fenced() -> Failure {
-    Failure(StatusCode::SERVICE_UNAVAILABLE, FENCED.to_owned())
+    unavailable(FENCED.to_owned())
 }
 
 /// Whether the sender's deadline has passed, or refers to the clock of an earlier process on this node.

@@ -28,6 +28,8 @@ use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::snapshot::store::StoreSnapshotError;
 use crate::snapshot::transfer;
+use crate::snapshot::transfer::fetch::Wanted;
+use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
@@ -107,6 +109,9 @@ impl Inbound for StubNode {
     }
     fn integrity(&self, _: crate::integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(async { Err("no storage".to_owned()) })
+    }
+    fn fetch(&self, _: Wanted, _: Option<Head>) -> Boxed<'_, Result<Outgoing, String>> {
+        unimplemented!()
     }
     fn declines(&self, _: usize) -> bool {
         false

@@ -4,7 +4,6 @@
 //! leave the node with neither. A received snapshot is therefore first verified and published as this node's newest. At
 //! startup, a storage that is older than the newest snapshot is restored from it.
 
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -98,19 +97,6 @@ impl SnapshotStore {
     /// Changes whenever this node has made a snapshot.
     pub(crate) fn made(&self) -> watch::Receiver<()> {
         self.shared.attempts.made.subscribe()
-    }
-
-    /// The stream of the newest snapshot, if that includes `index`. Blocking.
-    pub(crate) fn open_from(
-        &self,
-        index: u64,
-    ) -> Result<Option<Box<dyn Read + Send>>, adapter::StorageError> {
-        let newest = self
-            .shared
-            .files
-            .newest()
-            .filter(|(meta, _)| meta.last_log_id.is_some_and(|last| last.index >= index));
-        newest.map(|(_, file)| stream::open(&file.path, &self.shared.cluster_id)).transpose()
     }
 
     /// The snapshot of a peer that the content comes from, until it is confirmed.

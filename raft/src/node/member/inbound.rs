@@ -21,6 +21,8 @@ use crate::report::alarms::Alarms;
 use crate::server::inbound::Inbound;
 use crate::snapshot::incoming_files::IncomingFiles;
 use crate::snapshot::store::StoreSnapshotError;
+use crate::snapshot::transfer::fetch::{Asked, Wanted};
+use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::time::remote_clock::Reading;
@@ -168,6 +170,10 @@ impl Inbound for Member {
 
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(self.responder.answer(request))
+    }
+
+    fn fetch(&self, wanted: Wanted, arrived: Option<Head>) -> Boxed<'_, Result<Outgoing, String>> {
+        Box::pin(self.responder.fetch(wanted, Asked::Resumable(arrived)))
     }
 
     fn declines(&self, bytes: usize) -> bool {

@@ -20,7 +20,7 @@ use crate::node::reads::Reads;
 use crate::replica::Replica;
 use crate::report::alarms::{Alarms, Kind};
 use crate::snapshot::store::SnapshotStore;
-use crate::snapshot::transfer::fetch::{self, Wanted};
+use crate::snapshot::transfer::fetch::{Asked, Source, Wanted};
 
 pub(super) struct Responder {
     pub(super) replica: Arc<Replica>,
@@ -37,9 +37,7 @@ pub(super) struct Responder {
 
 impl Responder {
     pub(super) async fn answer(&self, request: Request) -> Result<Outgoing, String> {
-        if self.storage.check() {
-            return Err("its storage is corrupt or has diverged".to_owned());
-        }
+        self.check_storage()?;
         match request {
             Request::Effects(scheme, query) if scheme == SCHEME => Ok(self.effects.answer(query).into()),
             Request::Effects(..) => Err("it runs another release".to_owned()),
@@ -56,7 +54,7 @@ impl Responder {
                 Ok(Vec::new().into())
             }
             Request::Read(reads) => self.read(reads).await,
-            Request::Fetch(wanted) => self.snapshot(wanted).await,
+            Request::Fetch(wanted) => self.fetch(wanted, Asked::StreamOnly).await,
             Request::Prefetch { index, commands, count, now_ms } => {
                 let commands = CommandBuffer::decode(&commands, count).map_err(|error| error.to_string())?;
                 if self.storage.reads_wait()
@@ -70,20 +68,29 @@ impl Responder {
         }
     }
 
+    fn check_storage(&self) -> Result<(), String> {
+        if self.storage.check() { Err("its storage is corrupt or has diverged".to_owned()) } else { Ok(()) }
+    }
+
     async fn read(&self, reads: Forwarded) -> Result<Outgoing, String> {
         self.catch_up(reads.index).await?;
         Ok(wire::encode(&self.storage.answer(reads).await.ok_or("its storage cannot be read")?).into())
     }
 
-    async fn snapshot(&self, Wanted { index, is_chosen }: Wanted) -> Result<Outgoing, String> {
+    pub(super) async fn fetch(
+        &self,
+        Wanted { index, is_chosen }: Wanted,
+        asked: Asked,
+    ) -> Result<Outgoing, String> {
+        self.check_storage()?;
         // Content that may be wrong must not replace another.
         if !is_chosen && self.alarms.is_raised(Kind::Diverged) {
             return Err("its content is disputed".to_owned());
         }
         self.catch_up(index).await?;
         let keeper = self.keeper.clone();
-        match spawn_blocking(move || keeper.open_from(index)).await.map_err(|error| error.to_string())? {
-            Ok(Some(stream)) => Ok(fetch::body(stream, Arc::clone(&self.suspect_snapshot))),
+        match spawn_blocking(move || Source::open(&keeper, index)).await.map_err(|error| error.to_string())? {
+            Ok(Some(source)) => Ok(source.body(asked, Arc::clone(&self.suspect_snapshot))),
             Ok(None) if self.alarms.is_raised(Kind::SnapshotFailed) || !self.replica.adapter.health().ok => {
                 Err("it cannot create a snapshot".to_owned())
             }

@@ -4,7 +4,6 @@ use futures_util::FutureExt;
 
 use super::*;
 use crate::network::frames::MAX_IN_FLIGHT;
-use crate::snapshot::transfer::protocol::Head;
 
 #[tokio::test]
 async fn a_body_reaches_its_handler_up_to_the_limit_of_its_path() {

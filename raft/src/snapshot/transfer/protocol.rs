@@ -5,6 +5,7 @@ use std::time::Duration;
 use openraft::SnapshotMeta;
 use serde::{Deserialize, Serialize};
 
+use crate::network::wire;
 use crate::types::{NodeId, Peer, Vote};
 
 /// A transfer that makes no progress for this long is aborted.
@@ -19,7 +20,7 @@ pub(crate) const BUSY: u8 = 0;
 pub(crate) const DONE: u8 = 1;
 
 /// The header of a snapshot request.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
     pub(crate) vote: Vote,
     pub(crate) meta: SnapshotMeta<NodeId, Peer>,
@@ -30,6 +31,21 @@ pub(crate) struct Head {
     pub(crate) seal: u32,
     /// The stream offset of the bytes that follow.
     pub(crate) from: u64,
+}
+
+impl Head {
+    /// The bytes that precede the content.
+    pub(super) fn prefix(&self) -> Vec<u8> {
+        let encoded = wire::encode(self);
+        [&(encoded.len() as u32).to_le_bytes()[..], &encoded].concat()
+    }
+
+    /// Whether both heads, of one sender, describe the same bytes.
+    pub(super) fn has_content_of(&self, other: &Self) -> bool {
+        self.meta.last_log_id == other.meta.last_log_id
+            && self.meta.snapshot_id == other.meta.snapshot_id
+            && self.seal == other.seal
+    }
 }
 
 /// An offer to send the files of a checkpoint instead of its stream.

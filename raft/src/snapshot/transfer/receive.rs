@@ -85,30 +85,12 @@ impl ReceiveError {
     }
 }
 
-/// Identifies a transfer, so that only the same file from the same sender is resumed.
-#[derive(PartialEq)]
-struct Identity {
-    sender: NodeId,
-    last_log_id: Option<LogId>,
-    snapshot_id: String,
-    seal: u32,
-}
-
-impl Identity {
-    fn of(sender: NodeId, head: &Head) -> Self {
-        Self {
-            sender,
-            last_log_id: head.meta.last_log_id,
-            snapshot_id: head.meta.snapshot_id.clone(),
-            seal: head.seal,
-        }
-    }
-}
-
 /// A partially received snapshot.
-struct Partial {
-    identity: Identity,
-    spool: Spool,
+pub(super) struct Partial {
+    sender: NodeId,
+    /// The head with which the transfer began.
+    pub(super) head: Head,
+    pub(super) spool: Spool,
     /// The offset at which the sender last resumed.
     resumed_at: u64,
     began: Instant,
@@ -143,7 +125,7 @@ impl Receiving {
             Ok((Spool::of_files(incoming, &files, &arrived), arrived))
         })
         .await?;
-        partial.insert(Partial::new(Identity::of(sender, &head), spool)).resume();
+        partial.insert(Partial::new(sender, head, spool)).resume();
         Ok(Some(arrived))
     }
 
@@ -151,7 +133,7 @@ impl Receiving {
     pub(crate) fn offset(&self, sender: NodeId, request: &[u8]) -> Result<Outgoing, ReceiveError> {
         let head: Head = wire::decode(request)?;
         let mut partial = self.partial.try_lock().map_err(|_| ReceiveError::Busy)?;
-        let from = have(&partial, &Identity::of(sender, &head));
+        let from = have(&partial, sender, &head);
         if let Some(partial) = partial.as_mut().filter(|_| from > 0) {
             partial.resume();
         }
@@ -168,7 +150,7 @@ impl Receiving {
     ) -> Result<(Outgoing, bool), ReceiveError> {
         let current = node.vote();
         let mut partial = self.partial.try_lock().map_err(|_| ReceiveError::Busy)?;
-        let (head, rest) = read_head(&mut body).await?;
+        let (head, rest) = read_head(&[], &mut body).await?;
         if head.vote < current {
             return Ok((finished(&SnapshotResponse::new(current)), false));
         }
@@ -176,10 +158,9 @@ impl Receiving {
             return Err(wire::Malformed("a snapshot that is newer than its vote".to_owned()).into());
         }
         node.check_history(head.vote, &mut head.meta.last_log_id.into_iter())?;
-        let identity = Identity::of(sender, &head);
-        let have = have(&partial, &identity);
+        let have = have(&partial, sender, &head);
         let is_offered =
-            partial.as_ref().is_some_and(|known| known.identity == identity && known.spool.has_files());
+            partial.as_ref().is_some_and(|known| known.is_of(sender, &head) && known.spool.has_files());
         let is_new = head.from == 0 && !is_offered;
         if !is_new && head.from != have {
             return Err(ReceiveError::OtherOffset { have, from: head.from });
@@ -188,10 +169,10 @@ impl Receiving {
             // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
             discard_files(&*node).await;
-            *partial = Some(Partial::new(identity, Spool::of_stream(node.incoming_snapshot()?)));
+            *partial = Some(Partial::new(sender, head.clone(), Spool::of_stream(node.incoming_snapshot()?)));
         }
         if let Some(partial) = partial.as_mut() {
-            partial.write(head.bytes, rest, &mut body, node.alarms()).await?;
+            partial.write(head.bytes, rest, &mut body, Some(node.alarms())).await?;
         }
         if head.bytes == UNKNOWN_LENGTH {
             let current = node.vote();
@@ -227,8 +208,8 @@ impl Receiving {
     }
 }
 
-fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
-    partial.as_ref().filter(|partial| partial.identity == *identity).map_or(0, |partial| partial.spool.have)
+pub(super) fn have(partial: &Option<Partial>, sender: NodeId, head: &Head) -> u64 {
+    partial.as_ref().filter(|partial| partial.is_of(sender, head)).map_or(0, |partial| partial.spool.have)
 }
 
 /// Removes the files that have arrived of a checkpoint.
@@ -239,25 +220,30 @@ async fn discard_files(node: &dyn Recipient) {
 }
 
 impl Partial {
-    fn new(identity: Identity, spool: Spool) -> Self {
-        Self { identity, spool, resumed_at: 0, began: Instant::now(), moved: Instant::now() }
+    pub(super) fn new(sender: NodeId, head: Head, spool: Spool) -> Self {
+        Self { sender, head, spool, resumed_at: 0, began: Instant::now(), moved: Instant::now() }
     }
 
-    fn resume(&mut self) {
+    /// Only the same content from the same sender is resumed.
+    fn is_of(&self, sender: NodeId, head: &Head) -> bool {
+        self.sender == sender && self.head.has_content_of(head)
+    }
+
+    pub(super) fn resume(&mut self) {
         (self.resumed_at, self.moved) = (self.spool.have, Instant::now());
         if self.resumed_at > 0 {
-            tracing::info!(snapshot = %self.identity.snapshot_id, from = self.resumed_at, "resuming a snapshot transfer");
+            tracing::info!(snapshot = %self.head.meta.snapshot_id, from = self.resumed_at, "resuming a snapshot transfer");
         }
     }
 
-    /// Writes a request body that belongs to a stream of `expected` bytes. The written data is kept if the transfer
-    /// fails or is cancelled.
-    async fn write(
+    /// Writes a body that belongs to a stream of `expected` bytes. The written data is kept if the transfer
+    /// fails or is cancelled. `alarms` show the progress.
+    pub(super) async fn write(
         &mut self,
         expected: u64,
         rest: Bytes,
         body: &mut Incoming,
-        alarms: &Alarms,
+        alarms: Option<&Alarms>,
     ) -> Result<(), ReceiveError> {
         let mut next = Some(rest);
         while let Some(data) = next {
@@ -267,7 +253,7 @@ impl Partial {
             }
             self.spool.write(data).await?;
             self.moved = Instant::now();
-            if self.began.elapsed() >= SHOWN_AFTER {
+            if let Some(alarms) = alarms.filter(|_| self.began.elapsed() >= SHOWN_AFTER) {
                 let total = if expected == UNKNOWN_LENGTH {
                     String::new()
                 } else {
@@ -342,7 +328,7 @@ fn finished(response: &SnapshotResponse<NodeId>) -> Outgoing {
     done(response).into()
 }
 
-async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ReceiveError> {
+pub(super) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ReceiveError> {
     loop {
         match timeout(STALLED_AFTER, body.frame()).await.map_err(|_| ReceiveError::Stalled)? {
             None => return Ok(None),
@@ -355,9 +341,9 @@ async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ReceiveError> 
     }
 }
 
-/// Reads the header, and also returns any file data that was read with it.
-async fn read_head(body: &mut Incoming) -> Result<(Head, Bytes), ReceiveError> {
-    let mut start = BytesMut::new();
+/// Reads the rest of the header that begins with `start`, and also returns any file data that was read with it.
+pub(super) async fn read_head(start: &[u8], body: &mut Incoming) -> Result<(Head, Bytes), ReceiveError> {
+    let mut start = BytesMut::from(start);
     loop {
         if let Some(length) = start.first_chunk::<4>() {
             let length = u32::from_le_bytes(*length) as usize;

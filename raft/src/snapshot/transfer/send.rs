@@ -73,7 +73,7 @@ pub(crate) async fn send(
         return send_file(pool, head, path).await;
     }
     // Detects an unreachable peer before thousands of files are linked.
-    let head = Head { seal: crc32c::crc32c(path.as_os_str().as_encoded_bytes()), ..head };
+    let head = Head { seal: checkpoint_seal(path), ..head };
     let arrived = ask_offset(pool, &head).await?;
     match send_files(pool, head.clone(), path).await? {
         Some(answer) => Ok(answer),
@@ -102,7 +102,7 @@ async fn send_files(
     }
     head.from = arrived.iter().sum();
     let paths = Vec::from_iter(files.iter().map(|file| links.path.join(&file.name)).zip(arrived));
-    let open = |(path, offset)| blocking_io(move || Ok(read_chunks(File::open(path)?, offset)));
+    let open = |(path, offset)| blocking_io(move || read_file(File::open(path)?, offset));
     let answer =
         request(pool, &head, stream::iter(paths).then(open).try_flatten(), head.bytes - head.from).await;
     // These may be the last links to gigabytes.
@@ -138,19 +138,24 @@ async fn send_file(pool: &Pool, mut head: Head, path: &Path) -> Result<SnapshotR
     let file;
     (head.bytes, head.seal, file) = opened.await.map_err(lost)?;
     head.from = ask_offset(pool, &head).await?;
-    let answer = request(pool, &head, read_chunks(file, head.from), head.bytes - head.from).await?;
+    let answer =
+        request(pool, &head, read_file(file, head.from).map_err(lost)?, head.bytes - head.from).await?;
     count_sent(head.bytes - head.from);
     Ok(answer)
 }
 
 /// The content of a file from `offset` on.
-fn read_chunks(file: File, offset: u64) -> impl Stream<Item = io::Result<Bytes>> {
-    stream::try_unfold((file, offset), |(mut file, offset)| {
+fn read_file(mut file: File, offset: u64) -> io::Result<impl Stream<Item = io::Result<Bytes>>> {
+    file.seek(SeekFrom::Start(offset))?;
+    Ok(read_chunks(file))
+}
+
+pub(super) fn read_chunks(reader: impl Read + Send + 'static) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::try_unfold(reader, |mut reader| {
         blocking_io(move || {
             let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-            file.seek(SeekFrom::Start(offset))?;
-            let read = (&file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
-            Ok((read > 0).then(|| (chunk.into(), (file, offset + read as u64))))
+            let read = reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+            Ok((read > 0).then(|| (chunk.into(), reader)))
         })
     })
 }
@@ -232,17 +237,14 @@ async fn exchange(
     progress: &Progress,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let lost = |error: io::Error| pool.lost(error);
-    let encoded = wire::encode(head);
-    let mut first = BytesMut::with_capacity(4 + encoded.len());
-    first.put_u32_le(encoded.len() as u32);
-    first.put_slice(&encoded);
+    let first = head.prefix();
     let length = first.len() as u64 + length;
 
     let (chunks, source) = mpsc::channel(2);
     let body = Outgoing::Stream { source, length: Some(length) };
     let call = pool.send(path::SNAPSHOT, body);
     tokio::pin!(call);
-    let pump = pump(content, first.freeze(), chunks, progress);
+    let pump = pump(content, first.into(), chunks, progress);
     tokio::pin!(pump);
     let mut pumping = true;
     let (response, connection) = loop {
@@ -273,8 +275,13 @@ async fn ask_offset(pool: &Pool, head: &Head) -> Result<u64, CallError> {
     Ok(if have <= head.bytes { have } else { 0 })
 }
 
+/// The seal of a checkpoint, whose name is never reused.
+pub(super) fn checkpoint_seal(path: &Path) -> u32 {
+    crc32c::crc32c(path.as_os_str().as_encoded_bytes())
+}
+
 /// The checksum of the two ends of a file.
-fn seal(file: &mut File, bytes: u64) -> io::Result<u32> {
+pub(super) fn seal(file: &mut File, bytes: u64) -> io::Result<u32> {
     let mut end = Vec::new();
     (&mut *file).take(SEALED_END).read_to_end(&mut end)?;
     let first = crc32c::crc32c(&end);
@@ -334,7 +341,7 @@ mod tests {
                 seal(&mut file, size as u64).unwrap()
             });
             assert_ne!(seals[0], seals[1]);
-            let chunks: Vec<Bytes> = read_chunks(file, 0).try_collect().await.unwrap();
+            let chunks: Vec<Bytes> = read_file(file, 0).unwrap().try_collect().await.unwrap();
             assert!(chunks.len() == size.div_ceil(CHUNK_BYTES) && chunks.concat() == content, "{size} bytes");
         }
     }
