@@ -23,7 +23,7 @@ const HEADER: usize = 1 + 1 + 8 + 8 + 8;
 const CRC: usize = 4;
 
 /// Bytes that a frame has besides its body.
-pub const OVERHEAD: usize = LENGTH + HEADER + CRC;
+pub(crate) const OVERHEAD: usize = LENGTH + HEADER + CRC;
 
 /// An error from decoding an entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -197,7 +197,7 @@ impl Identity {
 
     /// Checks that the directory belongs to this node and cluster. Durably creates the directory and its identity if
     /// they do not exist.
-    pub fn load_or_create(
+    pub(crate) fn load_or_create(
         directory: &Path,
         node_id: NodeId,
         cluster_id: &str,

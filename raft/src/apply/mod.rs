@@ -28,11 +28,11 @@ use crate::voided::ledger::Ledger;
 
 /// The applied and snapshot positions of the local storage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// The last applied entry: reads see it.
-    pub applied: Option<LogId>,
+    pub(crate) applied: Option<LogId>,
     /// The last entry in the newest snapshot.
-    pub snapshot: Option<LogId>,
+    pub(crate) snapshot: Option<LogId>,
 }
 
 /// What a member's state machine consults for each run.

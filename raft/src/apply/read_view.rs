@@ -10,7 +10,6 @@ use std::time::Duration;
 use adapter::snapshot::{Digest, Origin};
 use adapter::{Adapter, Snapshot, StorageError};
 use tokio::sync::{OwnedMutexGuard, oneshot};
-use tokio::time::timeout;
 
 use super::quarantine::Quarantine;
 use crate::host;
@@ -82,8 +81,8 @@ impl ReadViews {
     }
 
     /// Waits until `index` is applied and returns the digest of the data at exactly that index.
-    pub async fn digest_at(&self, index: u64, patience: Duration) -> Result<Digest, DigestError> {
-        let Ok(Ok(pinned)) = timeout(patience, self.pin(index).await?).await else {
+    pub async fn digest_at(&self, index: u64, timeout: Duration) -> Result<Digest, DigestError> {
+        let Ok(Ok(pinned)) = tokio::time::timeout(timeout, self.pin(index).await?).await else {
             return Err(DigestError::Late { applied: self.applied(), index });
         };
         let snapshot = pinned?;
@@ -114,7 +113,7 @@ impl ReadViews {
     }
 
     /// Whether a snapshot has been requested at `index`.
-    pub fn is_awaited(&self, index: u64) -> bool {
+    pub(crate) fn is_awaited(&self, index: u64) -> bool {
         self.awaited().iter().any(|awaited| awaited.index == index)
     }
 

@@ -78,7 +78,7 @@ pub(crate) struct SilentPeersLeader {
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     pub(crate) adapter: Arc<dyn Adapter>,
-    pub(crate) keeper: SnapshotStore,
+    pub(crate) snapshots: SnapshotStore,
     pub(crate) awaited: Arc<Awaited>,
     pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) elections: Arc<Elections>,
@@ -97,7 +97,7 @@ impl SilentPeersLeader {
         let adapter: Arc<dyn Adapter> = Arc::new(MemoryAdapter::new());
         let machine =
             KiwiStateMachine::open(Arc::clone(&adapter), directory.path(), "c", log.reader()).await.unwrap();
-        let (keeper, awaited, progress) = (machine.keeper(), machine.awaited(), machine.progress());
+        let (snapshots, awaited, progress) = (machine.snapshots(), machine.awaited(), machine.progress());
         let openraft_config = openraft::Config { enable_elect: false, ..openraft::Config::default() };
         let raft = Raft::new(1, Arc::new(openraft_config), Silent, log.clone(), machine).await.unwrap();
         raft.initialize(voters).await.unwrap();
@@ -112,7 +112,7 @@ impl SilentPeersLeader {
             raft,
             log,
             adapter,
-            keeper,
+            snapshots,
             awaited,
             progress,
             elections,
@@ -132,7 +132,7 @@ impl SilentPeersLeader {
             log: self.log.clone(),
             lease: Arc::clone(&self.lease),
             clock: LogClock::new(0),
-            snapshots: self.keeper.taken(),
+            snapshots: self.snapshots.taken(),
             quarantine: Arc::default(),
             config: self.config.clone(),
         };

@@ -35,25 +35,25 @@ impl RaftConsensus {
         let _turn = self.uploading.lock().await;
         let total = groups.iter().map(|group| group.bytes().len() as u64).sum();
         let count = groups.iter().map(CommandBuffer::count).sum();
-        let (upload, mut offset, mut under_way) = (host::random(), 0, VecDeque::new());
+        let (upload, mut offset, mut in_flight) = (host::random(), 0, VecDeque::new());
         let pieces = groups.iter().flat_map(|group| group.bytes().chunks(CHUNK_BYTES));
         for piece in pieces.map(Some).chain([None; MAX_CHUNKS_IN_FLIGHT]) {
-            if under_way.len() == MAX_CHUNKS_IN_FLIGHT || piece.is_none() {
-                let oldest: Option<Boxed<'_, Outcome>> = under_way.pop_front();
+            if in_flight.len() == MAX_CHUNKS_IN_FLIGHT || piece.is_none() {
+                let oldest: Option<Boxed<'_, Outcome>> = in_flight.pop_front();
                 let Some(oldest) = oldest else { continue };
                 if !matches!(oldest.await, Outcome::Done(_)) {
-                    drop(under_way);
+                    drop(in_flight);
                     return self.give_up(upload).await;
                 }
             }
             if let Some(piece) = piece {
-                let Some(held) = self.may_propose(&mut under_way).await else {
+                let Some(held) = self.may_propose(&mut in_flight).await else {
                     return self.give_up(upload).await;
                 };
                 let batch = Batch::piece(upload, total, offset, piece);
                 offset += piece.len() as u64;
                 let begun = self.begin(batch, Duration::ZERO).await;
-                under_way.push_back(Box::pin(async move {
+                in_flight.push_back(Box::pin(async move {
                     let outcome = begun.await;
                     drop(held);
                     outcome
@@ -61,7 +61,7 @@ impl RaftConsensus {
             }
         }
         self.means.busy.speculation_ended().await;
-        let Some(held) = self.may_propose(&mut under_way).await else {
+        let Some(held) = self.may_propose(&mut in_flight).await else {
             return self.give_up(upload).await;
         };
         let last = Batch::last(self.now_ms(), host::random(), count, upload, total);
@@ -95,7 +95,7 @@ impl RaftConsensus {
     /// leader or a chunk has failed.
     async fn may_propose(
         &self,
-        under_way: &mut VecDeque<Boxed<'_, Outcome>>,
+        in_flight: &mut VecDeque<Boxed<'_, Outcome>>,
     ) -> Option<OwnedRwLockReadGuard<()>> {
         loop {
             if self.leadership.route() == Route::Here
@@ -104,7 +104,7 @@ impl RaftConsensus {
             {
                 return Some(held);
             }
-            while let Some(oldest) = under_way.pop_front() {
+            while let Some(oldest) = in_flight.pop_front() {
                 if !matches!(oldest.await, Outcome::Done(_)) {
                     return None;
                 }

@@ -201,14 +201,14 @@ impl Leadership {
         leader: NodeId,
         question: (&'static str, impl Into<Outgoing>),
         deadline: Instant,
-        patience: StaleLeaderTimeouts,
+        timeout: StaleLeaderTimeouts,
     ) -> Result<Bytes, CallError> {
         let (path, body) = question;
         let Some(pool) = self.peer(leader) else {
             let (address, reason) = (format!("node {leader}"), "it is not a member".to_owned());
             return Err(CallError::NotSent { address, reason, kind: None });
         };
-        pool.call_unless(path, body, deadline, self.lost(leader, patience)).await
+        pool.call_unless(path, body, deadline, self.lost(leader, timeout)).await
     }
 
     /// Converts a deadline to the leader's clock. If that clock is unknown, an empty proposal fetches a reading.
@@ -234,14 +234,14 @@ impl Leadership {
         self.clocks.forget(node);
     }
 
-    /// Completes once `leader` has not been the known leader for the applicable timeout in `patience`.
-    pub(crate) async fn lost(&self, leader: NodeId, patience: StaleLeaderTimeouts) {
+    /// Completes once `leader` has not been the known leader for the applicable timeout in `timeout`.
+    pub(crate) async fn lost(&self, leader: NodeId, timeout: StaleLeaderTimeouts) {
         let (mut this, mut led) = (self.clone(), Instant::now());
         loop {
             let limit = match this.route() {
                 Route::To(named) if named == leader => None,
-                Route::Nowhere => Some(patience.nowhere),
-                Route::Here | Route::To(_) => Some(patience.elsewhere),
+                Route::Nowhere => Some(timeout.nowhere),
+                Route::Here | Route::To(_) => Some(timeout.elsewhere),
             };
             let goes_on = match limit {
                 None => {
@@ -300,20 +300,20 @@ impl Leadership {
     }
 
     /// The status of the other members that answer in time.
-    pub(crate) async fn reports(&self, patience: Duration) -> BTreeMap<NodeId, StatusReport> {
-        let answers = self.ask_others(path::STATUS, Bytes::new(), patience).await.into_iter();
+    pub(crate) async fn reports(&self, timeout: Duration) -> BTreeMap<NodeId, StatusReport> {
+        let answers = self.ask_others(path::STATUS, Bytes::new(), timeout).await.into_iter();
         answers.filter_map(|(id, answer)| Some((id, wire::decode_status(&answer).ok()?))).collect()
     }
 
     /// The members that respond to a lightweight request in time, including this node.
-    pub(crate) async fn responsive(&self, patience: Duration) -> Vec<NodeId> {
+    pub(crate) async fn responsive(&self, timeout: Duration) -> Vec<NodeId> {
         let vote = wire::encode_vote(&self.metrics.borrow().vote);
-        let answers = self.ask_others(path::CONFIRM, vote, patience).await;
+        let answers = self.ask_others(path::CONFIRM, vote, timeout).await;
         answers.into_iter().map(|(id, _)| id).chain([self.id]).collect()
     }
 
-    async fn ask_others(&self, path: &'static str, body: Bytes, patience: Duration) -> Vec<(NodeId, Bytes)> {
-        let (mut asking, deadline) = (JoinSet::new(), Instant::now() + patience);
+    async fn ask_others(&self, path: &'static str, body: Bytes, timeout: Duration) -> Vec<(NodeId, Bytes)> {
+        let (mut asking, deadline) = (JoinSet::new(), Instant::now() + timeout);
         for id in self.others() {
             let (pool, body) = (self.peer(id), body.clone());
             asking.spawn(async move { Some((id, pool?.call(path, body, deadline).await.ok()?)) });

@@ -73,13 +73,9 @@ pub trait DataService: Send + Sync + 'static {
     /// All members except this node.
     fn others(&self) -> Vec<NodeId>;
 
-    /// Sends a request to another member's proxy and waits up to `patience` for the reply.
-    fn ask(
-        &self,
-        member: NodeId,
-        question: Bytes,
-        patience: Duration,
-    ) -> Boxed<'_, Result<Bytes, Unanswered>>;
+    /// Sends a request to another member's proxy and waits up to `timeout` for the reply.
+    fn ask(&self, member: NodeId, question: Bytes, timeout: Duration)
+    -> Boxed<'_, Result<Bytes, Unanswered>>;
 
     /// The leader, if it is certain. Uses only local state.
     fn lead(&self) -> Lead;

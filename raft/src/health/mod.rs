@@ -44,7 +44,7 @@ use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
 use crate::network::wire::{self, Malformed};
-use crate::report::alarms::Alarms;
+use crate::report::alarms::{self, Alarms};
 use crate::time::boot_clock::{self, Moment};
 use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;
@@ -76,7 +76,7 @@ pub(crate) type Roster = BTreeMap<NodeId, Watched>;
 pub(crate) type RosterSource = Box<dyn Fn() -> Roster + Send + Sync>;
 
 /// Probes the other members and combines all nodes' reports into a health view.
-pub struct HealthMonitor {
+pub(crate) struct HealthMonitor {
     me: NodeId,
     interval: Duration,
     /// The round-trip time at which a link counts as slow.
@@ -336,7 +336,7 @@ impl HealthMonitor {
     }
 
     /// The reported state of all links and members.
-    pub fn view(&self) -> HealthView {
+    pub(crate) fn view(&self) -> HealthView {
         let roster = self.roster();
         let skews = self.clock.skews(self.me);
         let state = self.state();

@@ -82,16 +82,16 @@ struct State {
 pub(crate) struct Participant {
     read_views: Arc<ReadViews>,
     quarantine: Arc<Quarantine>,
-    keeper: SnapshotStore,
+    snapshots: SnapshotStore,
     bookmark: BookmarkFile,
     state: Mutex<State>,
 }
 
 impl Participant {
-    pub(crate) fn new(read_views: Arc<ReadViews>, keeper: SnapshotStore, data_dir: &Path) -> Self {
-        let (quarantine, bookmark) = (Arc::clone(&keeper.shared.quarantine), BookmarkFile::new(data_dir));
+    pub(crate) fn new(read_views: Arc<ReadViews>, snapshots: SnapshotStore, data_dir: &Path) -> Self {
+        let (quarantine, bookmark) = (Arc::clone(&snapshots.shared.quarantine), BookmarkFile::new(data_dir));
         let state = State { session: None, since: Instant::now(), longest: FIRST_AFTER, result: None };
-        Self { read_views, quarantine, keeper, bookmark, state: Mutex::new(state) }
+        Self { read_views, quarantine, snapshots, bookmark, state: Mutex::new(state) }
     }
 
     /// Whether a pass has been due for `delay`, and none is running.
@@ -142,7 +142,7 @@ impl Participant {
 
     /// A copy or a dispute may be newer than the bookmark, so both need a whole pass.
     async fn resume(&self) -> Option<Bookmark> {
-        if self.keeper.unconfirmed_copy().is_some() || self.quarantine.is_in_dispute() {
+        if self.snapshots.unconfirmed_copy().is_some() || self.quarantine.is_in_dispute() {
             return None;
         }
         let stored = self.bookmark.read().await;

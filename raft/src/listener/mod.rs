@@ -11,8 +11,8 @@
 //! reserved for loopback connections, so that an operator can reach a full node.
 
 mod auth_throttle;
-pub mod log_limiter;
-pub mod slots;
+mod log_limiter;
+mod slots;
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -25,8 +25,8 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 pub use auth_throttle::AuthThrottle;
 pub use log_limiter::LogLimiter;
-use slots::Slots;
-pub use slots::{Granted, Limits, Refusal, Slot};
+use slots::{Granted, Slots};
+pub use slots::{Limits, Refusal, Slot};
 
 /// Connections that may wait to be accepted (Redis's `tcp-backlog`). The kernel takes no more than
 /// `net.core.somaxconn`.
@@ -52,7 +52,7 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
 }
 
 /// A listening socket that retries after any `accept` error.
-pub struct Acceptor {
+pub(crate) struct Acceptor {
     port: &'static str,
     socket: TcpListener,
     failures: LogLimiter,
@@ -84,7 +84,7 @@ pub enum Accepted {
 
 impl Acceptor {
     /// Wraps a socket. `port` names it in log messages.
-    pub fn new(port: &'static str, socket: TcpListener) -> Self {
+    pub(crate) fn new(port: &'static str, socket: TcpListener) -> Self {
         Self { port, socket, failures: LogLimiter::new(FAILURES_EVERY) }
     }
 
@@ -93,7 +93,7 @@ impl Acceptor {
     }
 
     /// Accepts the next connection. Cancellation-safe.
-    pub async fn accept(&self) -> (TcpStream, SocketAddr) {
+    pub(crate) async fn accept(&self) -> (TcpStream, SocketAddr) {
         loop {
             match self.socket.accept().await {
                 Ok(accepted) => return accepted,

@@ -107,7 +107,7 @@ struct EvictionSignal {
 
 /// How a slot was obtained.
 #[derive(Debug)]
-pub enum Granted {
+pub(crate) enum Granted {
     /// The slot was free.
     Free(Slot),
     /// The slot was taken from a connection that had been silent for the given time.

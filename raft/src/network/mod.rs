@@ -27,7 +27,7 @@
 
 pub mod fuzz;
 pub(crate) mod introductions;
-pub mod peers;
+pub(crate) mod peers;
 pub mod proxies;
 
 pub(crate) mod body;
@@ -52,63 +52,63 @@ use std::time::Duration;
 pub(crate) const MAX_IDLE_AGE: Duration = Duration::from_secs(5);
 
 /// The paths that a node serves; all with `POST`.
-pub mod path {
+pub(crate) mod path {
     /// Upgrades the connection to frames.
-    pub const FRAMES: &str = "/frames";
+    pub(crate) const FRAMES: &str = "/frames";
     /// AppendEntries.
-    pub const APPEND: &str = "/raft/append";
+    pub(crate) const APPEND: &str = "/raft/append";
     /// RequestVote.
-    pub const VOTE: &str = "/raft/vote";
+    pub(crate) const VOTE: &str = "/raft/vote";
     /// Whether the peer would vote for the sender.
-    pub const PRE_VOTE: &str = "/raft/pre-vote";
+    pub(crate) const PRE_VOTE: &str = "/raft/pre-vote";
     /// A whole snapshot.
-    pub const SNAPSHOT: &str = "/raft/snapshot";
+    pub(crate) const SNAPSHOT: &str = "/raft/snapshot";
     /// How much of a snapshot has arrived already.
-    pub const SNAPSHOT_OFFSET: &str = "/raft/snapshot/offset";
+    pub(crate) const SNAPSHOT_OFFSET: &str = "/raft/snapshot/offset";
     /// Offers the files of a checkpoint.
-    pub const SNAPSHOT_FILES: &str = "/raft/snapshot/files";
+    pub(crate) const SNAPSHOT_FILES: &str = "/raft/snapshot/files";
     /// Asks for the newest snapshot, or for its rest.
-    pub const SNAPSHOT_FETCH: &str = "/raft/snapshot/fetch";
+    pub(crate) const SNAPSHOT_FETCH: &str = "/raft/snapshot/fetch";
     /// Whether a vote is still the highest that the peer has seen.
-    pub const CONFIRM: &str = "/raft/confirm";
+    pub(crate) const CONFIRM: &str = "/raft/confirm";
     /// Forwards commands to the leader.
-    pub const PROPOSE: &str = "/forward/propose";
+    pub(crate) const PROPOSE: &str = "/forward/propose";
     /// The leader's read index.
-    pub const READ_INDEX: &str = "/forward/read-index";
+    pub(crate) const READ_INDEX: &str = "/forward/read-index";
     /// How many other nodes have a log entry.
-    pub const REPLICATED: &str = "/forward/replicated";
+    pub(crate) const REPLICATED: &str = "/forward/replicated";
     /// Announces the sender's address.
-    pub const ANNOUNCE: &str = "/raft/announce";
+    pub(crate) const ANNOUNCE: &str = "/raft/announce";
     /// The node's state and what it knows about the sender, which is starting.
-    pub const INTRODUCTION: &str = "/introduction";
+    pub(crate) const INTRODUCTION: &str = "/introduction";
     /// The node's status.
-    pub const STATUS: &str = "/status";
+    pub(crate) const STATUS: &str = "/status";
     /// Exchanges link health reports.
-    pub const HEALTH: &str = "/health";
+    pub(crate) const HEALTH: &str = "/health";
     /// The node's running digests after the given entries.
-    pub const DIGESTS: &str = "/digests";
+    pub(crate) const DIGESTS: &str = "/digests";
     /// Which entry the node has committed at an index.
-    pub const WITNESS: &str = "/witness";
+    pub(crate) const WITNESS: &str = "/witness";
     /// Comparisons of replicas, and the requests of a node whose storage is out of service.
-    pub const INTEGRITY: &str = "/integrity";
+    pub(crate) const INTEGRITY: &str = "/integrity";
     /// Pledges and decisions about commands that cannot be applied.
-    pub const VOID: &str = "/void";
+    pub(crate) const VOID: &str = "/void";
     /// A request from one node's proxy to another's.
-    pub const PROXY: &str = "/proxy";
+    pub(crate) const PROXY: &str = "/proxy";
     /// A join request from a node that has the secret but does not know the cluster ID.
-    pub const JOIN: &str = "/membership/join";
+    pub(crate) const JOIN: &str = "/membership/join";
     /// A join request that replaces the member at the sender's address.
-    pub const REJOIN: &str = "/membership/rejoin";
+    pub(crate) const REJOIN: &str = "/membership/rejoin";
     /// Asks the leader to change the membership.
-    pub const CHANGE: &str = "/membership/change";
+    pub(crate) const CHANGE: &str = "/membership/change";
     /// The leader's view of the members.
-    pub const MEMBERSHIP: &str = "/membership";
+    pub(crate) const MEMBERSHIP: &str = "/membership";
     /// Asks the leader to transfer leadership.
-    pub const TRANSFER: &str = "/membership/transfer";
+    pub(crate) const TRANSFER: &str = "/membership/transfer";
     /// Asks the leader to raise the cluster version.
-    pub const FINALIZE: &str = "/membership/finalize";
+    pub(crate) const FINALIZE: &str = "/membership/finalize";
     /// An outgoing leader asks the node to drop its lease in favor of the vote in the body.
-    pub const GIVE_WAY: &str = "/raft/give-way";
+    pub(crate) const GIVE_WAY: &str = "/raft/give-way";
     /// An outgoing leader asks the node to start an election.
-    pub const ELECT: &str = "/raft/elect";
+    pub(crate) const ELECT: &str = "/raft/elect";
 }

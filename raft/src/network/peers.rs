@@ -14,7 +14,7 @@ use crate::types::NodeId;
 
 /// The connections to all peers. Cheap to clone.
 #[derive(Clone)]
-pub struct Peers(Arc<Inner>);
+pub(crate) struct Peers(Arc<Inner>);
 
 struct Inner {
     credentials: Credentials,

@@ -112,10 +112,10 @@ mod tests {
         assert_eq!(secrets.roots().all().count(), 1);
         live.store(config("new", "old"));
         assert!(secrets.roots().own != old && secrets.roots().all().any(|known| *known == old));
-        let patience = RECHECK_INTERVAL * 3;
-        assert!(tokio::time::timeout(patience, secrets.given_up(&old)).await.is_err());
+        let timeout = RECHECK_INTERVAL * 3;
+        assert!(tokio::time::timeout(timeout, secrets.given_up(&old)).await.is_err());
         live.store(config("new", ""));
-        assert!(tokio::time::timeout(patience, secrets.given_up(&old)).await.is_ok());
+        assert!(tokio::time::timeout(timeout, secrets.given_up(&old)).await.is_ok());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::repair::older_copy::Returning;
 use crate::repair::{conflict, corruption, divergence, refetch, refusal};
 use crate::start_error::StartError;
 use crate::state_machine::KiwiStateMachine;
-use crate::types::{LogId, Members, NodeId, StoredMembership, Vote, index_after};
+use crate::types::{LogId, Members, NodeId, Vote};
 use crate::voiding::Voiding;
 
 /// A member's opened log and state machine.

@@ -174,64 +174,64 @@ mod tests {
 
     #[test]
     fn few_writers_do_not_linger() {
-        let (under_way, now) = (InFlight::default(), Instant::now());
-        assert_eq!(under_way.enough(writers(1), now), 0);
-        under_way.begin(100, now);
-        assert_eq!(under_way.enough(writers(2), now), 100, "one beside the other");
-        under_way.end(100, writers(2), now);
-        assert_eq!(under_way.enough(writers(1), now), 0);
+        let (in_flight, now) = (InFlight::default(), Instant::now());
+        assert_eq!(in_flight.enough(writers(1), now), 0);
+        in_flight.begin(100, now);
+        assert_eq!(in_flight.enough(writers(2), now), 100, "one beside the other");
+        in_flight.end(100, writers(2), now);
+        assert_eq!(in_flight.enough(writers(1), now), 0);
     }
 
     #[test]
     fn many_writers_linger_to_share_an_entry() {
-        let (under_way, now) = (InFlight::default(), Instant::now());
-        under_way.begin(2000, now);
-        assert_eq!(under_way.enough(writers(40), now), MIN_ENOUGH);
-        under_way.end(2000, writers(40), now);
-        assert_eq!(under_way.enough(writers(20), now), 3000);
-        assert_eq!(under_way.until(now), Some(now + MAX_LINGER));
-        assert_eq!(under_way.enough(writers(20), now + MAX_LINGER), 0);
-        assert_eq!(under_way.until(now + MAX_LINGER), None);
+        let (in_flight, now) = (InFlight::default(), Instant::now());
+        in_flight.begin(2000, now);
+        assert_eq!(in_flight.enough(writers(40), now), MIN_ENOUGH);
+        in_flight.end(2000, writers(40), now);
+        assert_eq!(in_flight.enough(writers(20), now), 3000);
+        assert_eq!(in_flight.until(now), Some(now + MAX_LINGER));
+        assert_eq!(in_flight.enough(writers(20), now + MAX_LINGER), 0);
+        assert_eq!(in_flight.until(now + MAX_LINGER), None);
     }
 
     #[test]
     fn unsuccessful_lingering_backs_off_exponentially() {
-        let (under_way, now) = (InFlight::default(), Instant::now());
+        let (in_flight, now) = (InFlight::default(), Instant::now());
         let mut waits = Vec::new();
         for n in 0..200 {
-            under_way.begin(400, now);
-            under_way.end(400, writers(8), now);
-            if under_way.until(now).is_some() {
+            in_flight.begin(400, now);
+            in_flight.end(400, writers(8), now);
+            if in_flight.until(now).is_some() {
                 waits.push(n);
             }
         }
         assert_eq!(waits, [0, 3, 8, 17, 34, 67, 132, 197]);
         // Once the writers return in time, every batch lingers again.
         for _ in 0..2 * (1 << MAX_MISSES) {
-            under_way.begin(800, now);
-            under_way.end(800, writers(8), now);
+            in_flight.begin(800, now);
+            in_flight.end(800, writers(8), now);
         }
-        under_way.begin(800, now);
-        assert_eq!(under_way.enough(writers(8), now), MIN_ENOUGH);
-        under_way.end(800, writers(8), now);
-        assert!(under_way.until(now).is_some());
+        in_flight.begin(800, now);
+        assert_eq!(in_flight.enough(writers(8), now), MIN_ENOUGH);
+        in_flight.end(800, writers(8), now);
+        assert!(in_flight.until(now).is_some());
     }
 
     #[test]
     fn a_large_group_does_not_delay_others() {
-        let (under_way, now) = (InFlight::default(), Instant::now());
-        under_way.begin(LARGE + 1, now);
-        assert_eq!(under_way.enough(writers(8), now), 0);
-        under_way.end(LARGE + 1, writers(8), now);
-        assert_eq!(under_way.until(now), None);
+        let (in_flight, now) = (InFlight::default(), Instant::now());
+        in_flight.begin(LARGE + 1, now);
+        assert_eq!(in_flight.enough(writers(8), now), 0);
+        in_flight.end(LARGE + 1, writers(8), now);
+        assert_eq!(in_flight.until(now), None);
     }
 
     #[test]
     fn a_lost_batch_delays_others_only_briefly() {
-        let (under_way, now) = (InFlight::default(), Instant::now());
-        under_way.begin(800, now);
-        assert!(under_way.enough(writers(8), now) > 0);
-        assert_eq!(under_way.enough(writers(8), now + STALL_TIMEOUT), 0);
+        let (in_flight, now) = (InFlight::default(), Instant::now());
+        in_flight.begin(800, now);
+        assert!(in_flight.enough(writers(8), now) > 0);
+        assert_eq!(in_flight.enough(writers(8), now + STALL_TIMEOUT), 0);
     }
 
     #[test]

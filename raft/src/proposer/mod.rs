@@ -114,8 +114,8 @@ pub(crate) struct Proposer<C> {
     queue: Queue,
     entries: Arc<Semaphore>,
     forwards: Arc<Semaphore>,
-    entries_under_way: InFlight,
-    forwards_under_way: InFlight,
+    entries_in_flight: InFlight,
+    forwards_in_flight: InFlight,
     /// A retry or a change of route is due.
     changed: Notify,
     closed: AtomicBool,
@@ -138,8 +138,8 @@ impl<C: Consensus> Proposer<C> {
             queue: Queue::default(),
             entries,
             forwards: slots(MAX_FORWARDS),
-            entries_under_way: InFlight::default(),
-            forwards_under_way: InFlight::default(),
+            entries_in_flight: InFlight::default(),
+            forwards_in_flight: InFlight::default(),
             changed: Notify::new(),
             closed: AtomicBool::new(false),
             throttle: Arc::default(),
@@ -241,7 +241,7 @@ impl<C: Consensus> Proposer<C> {
 
     /// Takes the next batch if it can be dispatched without waiting, and returns the future that completes it.
     fn next_at_once(self: &Arc<Self>) -> Option<SpawnOnDrop> {
-        let slot = Arc::clone(&self.entries).try_acquire_many_owned(self.entries_under_way.permits()).ok()?;
+        let slot = Arc::clone(&self.entries).try_acquire_many_owned(self.entries_in_flight.permits()).ok()?;
         if !self.queue.has_now(self.enough()) {
             return None;
         }
@@ -249,7 +249,7 @@ impl<C: Consensus> Proposer<C> {
             Route::Here => self.next_entry(Some(slot)).map(SpawnOnDrop::new),
             Route::To(leader) => {
                 let slot = Arc::clone(&self.forwards)
-                    .try_acquire_many_owned(self.forwards_under_way.permits())
+                    .try_acquire_many_owned(self.forwards_in_flight.permits())
                     .ok()?;
                 self.next_forward(leader, Some(slot)).map(SpawnOnDrop::new)
             }
@@ -258,16 +258,16 @@ impl<C: Consensus> Proposer<C> {
     }
 
     /// The in-flight tracker of the current route.
-    fn under_way(&self) -> &InFlight {
+    fn in_flight(&self) -> &InFlight {
         match self.consensus.route() {
-            Route::To(_) => &self.forwards_under_way,
-            Route::Here | Route::Nowhere => &self.entries_under_way,
+            Route::To(_) => &self.forwards_in_flight,
+            Route::Here | Route::Nowhere => &self.entries_in_flight,
         }
     }
 
     /// The minimum size of the next batch in bytes.
     fn enough(&self) -> usize {
-        match self.under_way().enough(self.queue.pending(), Instant::now()) {
+        match self.in_flight().enough(self.queue.pending(), Instant::now()) {
             PAUSED => PAUSED,
             bytes => bytes.min((self.limits)().max_batch_bytes),
         }
@@ -275,7 +275,7 @@ impl<C: Consensus> Proposer<C> {
 
     /// Waits until the queue holds the minimum batch size.
     async fn has_enough(&self) {
-        self.queue.has(|| self.enough(), || self.under_way().until(Instant::now())).await;
+        self.queue.has(|| self.enough(), || self.in_flight().until(Instant::now())).await;
     }
 
     /// Rejects all new proposals.
@@ -306,9 +306,9 @@ impl<C: Consensus> Proposer<C> {
     /// Sets the network's round-trip times to a quorum and to the leader, where they call for pipelining.
     pub(crate) fn set_round_trips(&self, quorum: Option<Duration>, leader: Option<Duration>) {
         let concurrency = (self.limits)().max_inflight_entries;
-        self.entries_under_way.set_transit(quorum, concurrency);
+        self.entries_in_flight.set_transit(quorum, concurrency);
         // The leader's round trip to a quorum is assumed to be like this node's.
-        self.forwards_under_way
+        self.forwards_in_flight
             .set_transit(leader.into_iter().chain(quorum).reduce(|a, b| a + b), concurrency);
         self.queue.wake_dispatcher();
     }
@@ -341,7 +341,7 @@ impl<C: Consensus> Proposer<C> {
         // Hold no slot while the batch fills, so that a submitter can dispatch it.
         let ready = async {
             self.has_enough().await;
-            free_slot(&self.entries, &self.entries_under_way).await
+            free_slot(&self.entries, &self.entries_in_flight).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
         // The wait for a slot may have spanned a leadership transfer.
@@ -365,7 +365,7 @@ impl<C: Consensus> Proposer<C> {
         let bytes = bytes_of(&groups);
         // A large group neither holds a slot nor raises the minimum batch size.
         let slot = slot.filter(|_| bytes <= LARGE);
-        self.entries_under_way.begin(bytes, Instant::now());
+        self.entries_in_flight.begin(bytes, Instant::now());
         Some(Arc::clone(self).submit(groups, slot))
     }
 
@@ -373,7 +373,7 @@ impl<C: Consensus> Proposer<C> {
     async fn pass_on(self: &Arc<Self>, leader: NodeId) {
         let ready = async {
             self.has_enough().await;
-            free_slot(&self.forwards, &self.forwards_under_way).await
+            free_slot(&self.forwards, &self.forwards_in_flight).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
         if !self.queue.has_now(self.enough()) || self.consensus.route() != Route::To(leader) {
@@ -395,7 +395,7 @@ impl<C: Consensus> Proposer<C> {
         if Vec::is_empty(&groups) {
             return None;
         }
-        self.forwards_under_way.begin(bytes_of(&groups), Instant::now());
+        self.forwards_in_flight.begin(bytes_of(&groups), Instant::now());
         Some(Arc::clone(self).forward(leader, groups, slot))
     }
 
@@ -426,11 +426,11 @@ impl<C: Consensus> Proposer<C> {
         let (bytes, began) = (bytes_of(&groups), Instant::now());
         let (commands, tickets) = self.attempt(&mut groups);
         let outcome = self.consensus.submit(&commands, &tickets).await;
-        self.entries_under_way.record_latency(bytes, began.elapsed());
+        self.entries_in_flight.record_latency(bytes, began.elapsed());
         if let Some(delay) = self.throttle.delay() {
             sleep(delay).await;
         }
-        self.entries_under_way.end(bytes, self.queue.pending(), Instant::now());
+        self.entries_in_flight.end(bytes, self.queue.pending(), Instant::now());
         drop(slot);
         self.queue.wake_dispatcher();
         let outcomes = outcome.fan_out(&commands, &tickets);
@@ -449,8 +449,8 @@ impl<C: Consensus> Proposer<C> {
         let outcomes = {
             let mut forwarded = pin!(self.consensus.forward(leader, &commands, &tickets, &deadlines));
             let in_time = timeout(SLOT_TIMEOUT, &mut forwarded).await;
-            self.forwards_under_way.record_latency(bytes, began.elapsed());
-            self.forwards_under_way.end(bytes, self.queue.pending(), Instant::now());
+            self.forwards_in_flight.record_latency(bytes, began.elapsed());
+            self.forwards_in_flight.end(bytes, self.queue.pending(), Instant::now());
             drop(slot);
             self.queue.wake_dispatcher();
             match in_time {

@@ -285,7 +285,7 @@ async fn a_lost_forward_releases_its_slot() {
 #[tokio::test]
 async fn an_abandoned_group_is_not_proposed() {
     let bench = Bench::new(Route::Here, Vec::new());
-    let under_way = [bench.propose(1, 1).await, bench.propose(1, 1).await];
+    let in_flight = [bench.propose(1, 1).await, bench.propose(1, 1).await];
     let mut group = CommandBuffer::default();
     group.push(&[b"SET", b"k", b"v"]);
     let waiting = bench.proposer.queue_here(group.clone(), None, Duration::from_millis(300)).ok().unwrap();
@@ -294,7 +294,7 @@ async fn an_abandoned_group_is_not_proposed() {
     let late = bench.proposer.queue_here(group, None, Duration::from_millis(20)).ok().unwrap();
     sleep(Duration::from_millis(40)).await;
     bench.let_through(10);
-    for handle in under_way {
+    for handle in in_flight {
         handle.await.unwrap().unwrap();
     }
     assert_eq!(late.answer().await, Err(ProposeError::NoLeader));

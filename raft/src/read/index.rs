@@ -56,7 +56,7 @@ pub(crate) struct Rounds(Mutex<Waiting>);
 struct Waiting {
     reads: Vec<oneshot::Sender<Index>>,
     /// A round is in flight, and its task checks for waiting reads afterwards.
-    is_under_way: bool,
+    is_in_flight: bool,
 }
 
 impl Rounds {
@@ -69,7 +69,7 @@ impl Rounds {
         let begins = {
             let mut waiting = self.lock();
             waiting.reads.push(sender);
-            !std::mem::replace(&mut waiting.is_under_way, true)
+            !std::mem::replace(&mut waiting.is_in_flight, true)
         };
         if begins {
             let rounds = Arc::clone(self);
@@ -95,8 +95,8 @@ impl Rounds {
             let _ = read.send(index);
         }
         let mut waiting = self.lock();
-        waiting.is_under_way = !waiting.reads.is_empty();
-        waiting.is_under_way
+        waiting.is_in_flight = !waiting.reads.is_empty();
+        waiting.is_in_flight
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {

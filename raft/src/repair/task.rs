@@ -34,7 +34,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(20);
 pub(crate) struct Repair {
     pub(crate) replica: Arc<Replica>,
     pub(crate) machine: Arc<Machine>,
-    pub(crate) keeper: SnapshotStore,
+    pub(crate) snapshots: SnapshotStore,
     pub(crate) participant: Arc<Participant>,
 }
 

@@ -61,7 +61,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_
 const SNAPSHOT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
 
 /// The factory for per-peer RPC clients.
-pub struct RaftNetworkClients {
+pub(crate) struct RaftNetworkClients {
     peers: Peers,
     heartbeat_interval: Duration,
     elections: Arc<Elections>,
@@ -145,7 +145,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
 }
 
 /// openraft's RPC client for one peer.
-pub struct RaftNetworkClient {
+pub(crate) struct RaftNetworkClient {
     follower: ReplicationTarget,
     heartbeat_interval: Duration,
     elections: Arc<Elections>,

@@ -201,7 +201,7 @@ impl Alarms {
 pub(crate) mod in_json_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    use self::Alarm;
+    use super::Alarm;
 
     pub(crate) fn serialize<S: Serializer>(alarms: &[Alarm], serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {

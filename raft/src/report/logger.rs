@@ -27,11 +27,11 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use crate::types::{LogId, NodeId, Raft};
 
 /// The target of the events, for `log.level`.
-pub const TARGET: &str = "raft::events";
+pub(crate) const TARGET: &str = "raft::events";
 
 /// Logs a member's Raft events.
 #[derive(Clone, Copy, Debug)]
-pub struct RaftLogger {
+pub(crate) struct RaftLogger {
     pub(crate) node: NodeId,
 }
 
@@ -48,12 +48,12 @@ pub(crate) use tell;
 
 impl RaftLogger {
     /// Creates a logger for `node`.
-    pub const fn new(node: NodeId) -> Self {
+    pub(crate) const fn new(node: NodeId) -> Self {
         Self { node }
     }
 
     /// Creates a logger for the node that runs `raft`.
-    pub fn of(raft: &Raft) -> Self {
+    pub(crate) fn of(raft: &Raft) -> Self {
         // The server metrics hold the id only after their first update.
         Self::new(raft.metrics().borrow().id)
     }

@@ -8,6 +8,6 @@
 //! | [`alarms`] | faults that a node has found in itself |
 
 pub(crate) mod alarms;
-pub mod logger;
+pub(crate) mod logger;
 pub mod observer;
 pub mod status;

@@ -26,7 +26,7 @@ const BUFFER: usize = 1024 * 1024;
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Builds one snapshot, in a task of its own.
-pub struct SnapshotBuilder {
+pub(crate) struct SnapshotBuilder {
     pub(crate) shared: Arc<Snapshots>,
 }
 

@@ -97,7 +97,7 @@ pub enum OpenError {
 }
 
 /// Applies committed entries to an adapter.
-pub struct KiwiStateMachine {
+pub(crate) struct KiwiStateMachine {
     shared: Arc<Machine>,
     mark: AppliedMetadata,
     pieces: ChunkAssembler,
@@ -107,7 +107,7 @@ pub struct KiwiStateMachine {
 impl KiwiStateMachine {
     /// Opens the state machine for an adapter, with snapshots in `<data_dir>/snapshots`. A storage that is older than
     /// the newest snapshot, such as an in-memory one after a restart, is restored from it.
-    pub async fn open(
+    pub(crate) async fn open(
         adapter: Arc<dyn Adapter>,
         data_dir: &Path,
         cluster_id: &str,
@@ -199,7 +199,7 @@ impl KiwiStateMachine {
     }
 
     /// Subscribes to the applied and snapshot positions. Reads use this to wait for an index.
-    pub fn progress(&self) -> watch::Receiver<Progress> {
+    pub(crate) fn progress(&self) -> watch::Receiver<Progress> {
         self.shared.progress.subscribe()
     }
 
@@ -233,7 +233,7 @@ impl KiwiStateMachine {
     }
 
     /// Creates the task that rebuilds the storage when it has lost data.
-    pub fn rebuilder(&self) -> Rebuilder {
+    pub(crate) fn rebuilder(&self) -> Rebuilder {
         Rebuilder { shared: Arc::clone(&self.shared) }
     }
 
@@ -242,8 +242,8 @@ impl KiwiStateMachine {
         Arc::clone(&self.shared)
     }
 
-    /// The handle that stores received snapshots.
-    pub(crate) fn keeper(&self) -> SnapshotStore {
+    /// The handle to this node's snapshots.
+    pub(crate) fn snapshots(&self) -> SnapshotStore {
         SnapshotStore { shared: Arc::clone(&self.shared.snapshots) }
     }
 

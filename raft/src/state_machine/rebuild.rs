@@ -67,13 +67,13 @@ impl Machine {
 }
 
 /// Rebuilds the storage whenever it is found to have lost data.
-pub struct Rebuilder {
+pub(crate) struct Rebuilder {
     pub(crate) shared: Arc<Machine>,
 }
 
 impl Rebuilder {
     /// Waits for the storage to report data loss, and rebuilds it. Never returns.
-    pub async fn run(self) {
+    pub(crate) async fn run(self) {
         loop {
             let reason = self.shared.adapter.lost().await;
             if self.shared.quarantine.is_suspended() {

@@ -341,7 +341,7 @@ async fn a_build_does_not_report_a_received_snapshot_that_is_not_installed_yet()
     follower.apply([members(1, [1, 2])]).await.unwrap();
     let incoming = follower.begin_receiving_snapshot().await.unwrap();
     std::fs::copy(&sent.snapshot.path, &incoming.path).unwrap();
-    let kept = follower.keeper().keep(incoming).await.unwrap();
+    let kept = follower.snapshots().keep(incoming).await.unwrap();
     let built = follower.get_snapshot_builder().await.build_snapshot().await.unwrap();
     assert_eq!(built.meta.last_log_id, Some(id(1)));
     follower.install_snapshot(&sent.meta, kept).await.unwrap();
@@ -518,7 +518,7 @@ async fn a_storage_without_checkpoints_scrubs_itself() {
         KiwiStateMachine::open(Arc::<RecordingAdapter>::default(), directory.path(), "ours", empty_log())
             .await
             .unwrap();
-    assert!(machine.keeper().verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
+    assert!(machine.snapshots().verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
     assert_eq!(paced, 4096);
 }
 

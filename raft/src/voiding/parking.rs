@@ -180,7 +180,7 @@ impl Voiding {
         log: &mut LogStore,
     ) -> Result<bool, StartError> {
         let (snapshots, wanted) =
-            (state_machine.keeper(), Wanted { index: crash.last.index, is_chosen: false });
+            (state_machine.snapshots(), Wanted { index: crash.last.index, is_chosen: false });
         let fetched =
             fetch::from_any(sources, wanted, &snapshots.shared.files, &snapshots.shared.cluster_id).await;
         let Ok((mark, file)) =
@@ -206,7 +206,7 @@ impl Voiding {
         let snapshot = machine.progress.borrow().snapshot;
         Some(NodeStatus {
             id: self.id,
-            cluster_id: String::from_utf8_lossy(&machine.cluster_id).into_owned(),
+            cluster_id: String::from_utf8_lossy(&machine.snapshots.cluster_id).into_owned(),
             role: Role::Starting,
             term: parked.term,
             last_log: parked.last_log,

@@ -82,7 +82,8 @@ struct Layers<'a> {
 impl<'a> Layers<'a> {
     fn of(lib: &'a str) -> Self {
         let name = |row: &'a str| Some(row.strip_prefix("//! |")?.split_once("| [`")?.1.split_once('`')?.0);
-        let exports = lib.split("\npub use ").skip(1).flat_map(|export| expand(export).0).collect();
+        let imports = ["\nuse ", "\npub use ", "\npub(crate) use "].map(|start| lib.split(start).skip(1));
+        let exports = imports.into_iter().flatten().flat_map(|import| expand(import).0).collect();
         Self { order: lib.lines().filter_map(name).collect(), exports }
     }
 
@@ -132,7 +133,7 @@ fn no_module_of_raft_imports_a_later_one() {
 fn an_upward_import_is_found_in_every_spelling() {
     let layers = Layers::of(
         "//! | A | [`low`] | |\n//! | | [`middle`] | |\n//! | B | [`high`] | |\n\
-         pub use high::{Top, inner::Deep};\npub use low::Base;",
+         pub use high::{Top, inner::Deep};\nuse low::Base;",
     );
     for (file, code, expected) in [
         ("middle.rs", "use crate::high::Top;", &["high"][..]),

@@ -71,7 +71,7 @@ async fn an_entry_truncated_for_a_snapshot_has_an_unknown_outcome() {
     let first = Entry { log_id: id(0, 0), payload: EntryPayload::Membership(membership) };
     machine.apply([first, blank(5, 3)]).await.unwrap();
     let Snapshot { meta, snapshot } = machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
-    let snapshot = leader.node.keeper.keep(snapshot).await.unwrap();
+    let snapshot = leader.node.snapshots.keep(snapshot).await.unwrap();
     let vote = Vote::new_committed(5, 2);
     leader.node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.unwrap();
     for outcome in waiting {

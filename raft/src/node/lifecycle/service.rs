@@ -120,10 +120,10 @@ impl DataService for NodeLifecycle {
         &self,
         member: NodeId,
         question: Bytes,
-        patience: Duration,
+        timeout: Duration,
     ) -> Boxed<'_, Result<Bytes, Unanswered>> {
         match self.member.get() {
-            Some(node) => DataService::ask(&**node, member, question, patience),
+            Some(node) => DataService::ask(&**node, member, question, timeout),
             None => Box::pin(std::future::ready(Err(Unanswered::NotSent))),
         }
     }

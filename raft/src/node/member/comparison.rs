@@ -105,7 +105,7 @@ impl Comparison {
             sleep(interval.min(MAX_INTERVAL)).await;
             self.storage.listeners().hash_effects(self.replica.config.load().raft.compare_effects);
             // Read before the result, which says nothing about a later copy.
-            let copy = self.repair.keeper.unconfirmed_copy();
+            let copy = self.repair.snapshots.unconfirmed_copy();
             let pass = self.take_pass(&mut content).await;
             let (scripts, entries) = self.compare_digests().await;
             let entries = Finding::of(entries, |index, others| {
@@ -131,7 +131,7 @@ impl Comparison {
                 (Some(copy), Some(Pass { index, confirms })) if index >= copy.index => {
                     compared_copy = Some(copy);
                     if confirms && finding.is_none() {
-                        self.repair.keeper.confirm_copy(copy, index).await;
+                        self.repair.snapshots.confirm_copy(copy, index).await;
                     }
                 }
                 (Some(_), _) if copy != compared_copy => self.participant.hurry(),
@@ -166,7 +166,7 @@ impl Comparison {
         members.retain(|member| member != id);
         let mut answers = ask::<Standing>(leadership, members, &Request::Standing, REPLY_TIMEOUT).await;
         answers.retain(|_, standing| standing.is_witness);
-        let own = self.repair.keeper.unconfirmed_copy().is_none().then_some(*id);
+        let own = self.repair.snapshots.unconfirmed_copy().is_none().then_some(*id);
         Witnesses { voters: leadership.voters(), known: answers.into_keys().chain(own).collect() }
     }
 

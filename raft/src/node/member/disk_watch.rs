@@ -28,7 +28,7 @@ const MAX_PINNED_BYTES: u64 = 5 << 20;
 
 pub(super) struct DiskWatch {
     pub(super) replica: Arc<Replica>,
-    pub(super) keeper: SnapshotStore,
+    pub(super) snapshots: SnapshotStore,
     pub(super) alarms: Arc<Alarms>,
     pub(super) health: Arc<HealthMonitor>,
 }
@@ -48,7 +48,7 @@ impl DiskWatch {
             }
             let is_release_due = space.is_short() && tick.is_multiple_of(RELEASE_EVERY);
             if is_release_due && release.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
-                release = Some(super::spawn(release_files(self.keeper.clone())));
+                release = Some(super::spawn(release_files(self.snapshots.clone())));
             }
             let own = space.room();
             let is_any_full = own != Room::Enough || is_peer_full;
@@ -90,8 +90,8 @@ impl DiskWatch {
 
     /// Takes a snapshot, so that the log can be purged and compacted files can be deleted.
     async fn reclaim(&self) {
-        let (keeper, progress) = (self.keeper.clone(), *self.replica.progress.borrow());
-        let Ok(footprint) = spawn_blocking(move || keeper.footprint()).await else { return };
+        let (snapshots, progress) = (self.snapshots.clone(), *self.replica.progress.borrow());
+        let Ok(footprint) = spawn_blocking(move || snapshots.footprint()).await else { return };
         if progress.applied > progress.snapshot || is_pinning(footprint) {
             // An error means that the node is stopping.
             let _ = self.replica.raft.trigger().snapshot().await;

@@ -50,18 +50,18 @@ impl Recipient for Member {
     }
 
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
-        self.keeper.incoming()
+        self.snapshots.incoming()
     }
 
     fn incoming_files(&self) -> Option<IncomingFiles> {
-        self.keeper.incoming_files()
+        self.snapshots.incoming_files()
     }
 
     fn keep_snapshot(
         &self,
         file: Box<SnapshotFile>,
     ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
-        Box::pin(self.keeper.keep(file))
+        Box::pin(self.snapshots.keep(file))
     }
 }
 

@@ -135,7 +135,7 @@ pub(super) struct Member {
 
     // Snapshots and integrity.
     read_views: Arc<ReadViews>,
-    keeper: SnapshotStore,
+    snapshots: SnapshotStore,
     backups: Backups,
     digests: Arc<Digests>,
     history: Arc<History>,

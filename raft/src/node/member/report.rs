@@ -88,17 +88,17 @@ impl Reporter {
         membership.nodes().map(member).collect()
     }
 
-    /// Requests the status of all members, with a timeout of `patience` for each.
-    pub(super) async fn ask_members(&self, patience: Duration) -> Vec<MemberStatus> {
+    /// Requests the status of all members, with `timeout` for each.
+    pub(super) async fn ask_members(&self, timeout: Duration) -> Vec<MemberStatus> {
         let mut asking = JoinSet::new();
         let (mut members, others): (Vec<_>, Vec<_>) =
             self.known_members().into_iter().partition(|member| member.id == self.replica.id);
         for mut member in others {
             let id = member.id;
             let pool = self.peers.at(id, &member.raft);
-            let patience = if self.health.is_down(id) { DOWN_TIMEOUT } else { patience };
+            let timeout = if self.health.is_down(id) { DOWN_TIMEOUT } else { timeout };
             asking.spawn(async move {
-                let answer = pool.call(path::STATUS, Vec::new(), Instant::now() + patience).await;
+                let answer = pool.call(path::STATUS, Vec::new(), Instant::now() + timeout).await;
                 let report = answer.ok().and_then(|answer| wire::decode_status(&answer).ok());
                 member.node = report.map(|report| report.status);
                 member.connected_ms = pool.opened_ms();

@@ -28,7 +28,7 @@ pub(super) struct Responder {
     pub(super) reads: Arc<Reads>,
     pub(super) effects: Arc<EffectLog>,
     pub(super) participant: Arc<Participant>,
-    pub(super) keeper: SnapshotStore,
+    pub(super) snapshots: SnapshotStore,
     pub(super) lag: Arc<ApplyLag>,
     pub(super) alarms: Arc<Alarms>,
     /// Has the scrub check the newest snapshot.
@@ -45,7 +45,7 @@ impl Responder {
                 Ok(self.participant.answer(pass, step).await.ok_or("it has left the comparison")?.into())
             }
             Request::Standing => {
-                let is_witness = self.keeper.unconfirmed_copy().is_none();
+                let is_witness = self.snapshots.unconfirmed_copy().is_none();
                 let can_be_source = self.replica.quarantine.can_be_source();
                 Ok(wire::encode(&Standing { is_witness, can_be_source }).into())
             }
@@ -88,8 +88,11 @@ impl Responder {
             return Err("its content is disputed".to_owned());
         }
         self.catch_up(index).await?;
-        let keeper = self.keeper.clone();
-        match spawn_blocking(move || Source::open(&keeper, index)).await.map_err(|error| error.to_string())? {
+        let snapshots = self.snapshots.clone();
+        match spawn_blocking(move || Source::open(&snapshots, index))
+            .await
+            .map_err(|error| error.to_string())?
+        {
             Ok(Some(source)) => Ok(source.body(asked, Arc::clone(&self.suspect_snapshot))),
             Ok(None) if self.alarms.is_raised(Kind::SnapshotFailed) || !self.replica.adapter.health().ok => {
                 Err("it cannot create a snapshot".to_owned())

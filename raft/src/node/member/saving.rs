@@ -18,12 +18,12 @@ const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 /// wait, although the node keeps retrying.
 pub(super) async fn snapshot_all(
     raft: Raft,
-    keeper: SnapshotStore,
+    snapshots: SnapshotStore,
     mut progress: watch::Receiver<Progress>,
 ) -> bool {
     let (wanted, deadline) = (progress.borrow().applied, Instant::now() + SNAPSHOT_TIMEOUT);
     let is_there = |progress: &Progress| progress.snapshot >= wanted;
-    let mut failures = keeper.retry_now();
+    let mut failures = snapshots.retry_now();
     while !is_there(&progress.borrow()) {
         if Instant::now() > deadline || raft.trigger().snapshot().await.is_err() {
             return false;

@@ -55,18 +55,18 @@ fn throttle(mut pause: impl FnMut(Duration)) -> impl FnMut(usize) {
 }
 
 /// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
-fn scrub(keeper: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
+fn scrub(snapshots: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
     let mut pace = throttle(std::thread::sleep);
-    let (snapshot, storage) = if all && keeper.shares_files() {
-        (None, keeper.verify_shared_files(&mut pace))
+    let (snapshot, storage) = if all && snapshots.shares_files() {
+        (None, snapshots.verify_shared_files(&mut pace))
     } else {
-        let snapshot = keeper.verify_snapshot(&mut pace);
+        let snapshot = snapshots.verify_snapshot(&mut pace);
         if !all && snapshot.is_none() {
             return None;
         }
         (
             snapshot.map(|error| Damage::Snapshot(format!("the snapshot: {error}"))),
-            keeper.verify_storage(&mut pace),
+            snapshots.verify_storage(&mut pace),
         )
     };
     if let Some(error) = storage {
@@ -79,7 +79,7 @@ fn scrub(keeper: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
 /// Runs scrubs and repairs what they find.
 pub(super) struct Scrubber {
     pub(super) replica: Arc<Replica>,
-    pub(super) keeper: SnapshotStore,
+    pub(super) snapshots: SnapshotStore,
     pub(super) alarms: Arc<Alarms>,
     pub(super) resignation: Arc<Resignation>,
 }
@@ -96,10 +96,10 @@ impl Scrubber {
             let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
             if is_due || is_suspect {
                 let (quarantine, epoch) = (&self.replica.quarantine, self.replica.quarantine.epoch());
-                let (keeper, log) = (self.keeper.clone(), self.replica.log.reader());
+                let (snapshots, log) = (self.snapshots.clone(), self.replica.log.reader());
                 // Act only on corruption that a second read confirms.
                 let confirmed =
-                    move || scrub(&keeper, &log, is_due).and_then(|_| scrub(&keeper, &log, is_due));
+                    move || scrub(&snapshots, &log, is_due).and_then(|_| scrub(&snapshots, &log, is_due));
                 let Ok(found) = spawn_blocking(confirmed).await else { return };
                 if is_due {
                     (last, longest, corrupt_log) = (Instant::now(), Duration::MAX, None);
@@ -128,7 +128,7 @@ impl Scrubber {
     /// Returns when a corrupt snapshot has been replaced.
     async fn renew_snapshot(&self, detail: &str) {
         self.alarms.raise(Kind::Corrupt, detail);
-        let mut made = self.keeper.made();
+        let mut made = self.snapshots.made();
         while self.replica.raft.trigger().snapshot().await.is_ok() && !made.has_changed().unwrap_or(true) {
             if timeout(CHECK_INTERVAL, made.changed()).await.is_ok() {
                 break;

@@ -95,11 +95,11 @@ impl DataService for Member {
         &self,
         member: NodeId,
         question: Bytes,
-        patience: Duration,
+        timeout: Duration,
     ) -> Boxed<'_, Result<Bytes, Unanswered>> {
         Box::pin(async move {
             let pool = self.replica.leadership.peer(member).ok_or(Unanswered::NotSent)?;
-            let answer = pool.call(path::PROXY, question, Instant::now() + patience).await;
+            let answer = pool.call(path::PROXY, question, Instant::now() + timeout).await;
             answer.map_err(|error| match error {
                 CallError::NotSent { .. } => Unanswered::NotSent,
                 _ => Unanswered::Unknown,
@@ -183,14 +183,18 @@ impl BackupService for Member {
         // openraft ignores a trigger while it builds another snapshot, so a task retries. The task exits with the node.
         crate::spawn(snapshot_all(
             self.replica.raft.clone(),
-            self.keeper.clone(),
+            self.snapshots.clone(),
             self.replica.progress.clone(),
         ));
         Box::pin(std::future::ready(()))
     }
 
     fn save(&self) -> Boxed<'_, bool> {
-        Box::pin(snapshot_all(self.replica.raft.clone(), self.keeper.clone(), self.replica.progress.clone()))
+        Box::pin(snapshot_all(
+            self.replica.raft.clone(),
+            self.snapshots.clone(),
+            self.replica.progress.clone(),
+        ))
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {

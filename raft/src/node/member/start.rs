@@ -82,8 +82,8 @@ impl Member {
         let Opened { log, state_machine, applied, .. } = opened;
         let (progress, rebuilder, machine) =
             (state_machine.progress(), state_machine.rebuilder(), state_machine.machine());
-        let (read_views, keeper, busy) =
-            (state_machine.read_views(), state_machine.keeper(), state_machine.busy());
+        let (read_views, snapshots, busy) =
+            (state_machine.read_views(), state_machine.snapshots(), state_machine.busy());
         let (awaited, digests, alarms) =
             (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
 
@@ -142,7 +142,7 @@ impl Member {
             commits,
             read_views,
             machine,
-            keeper,
+            snapshots,
             digests,
             history,
             effects,

@@ -95,7 +95,7 @@ pub(super) struct Components {
     pub(super) commits: Arc<Commits>,
     pub(super) read_views: Arc<ReadViews>,
     pub(super) machine: Arc<Machine>,
-    pub(super) keeper: SnapshotStore,
+    pub(super) snapshots: SnapshotStore,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(super) effects: Arc<EffectLog>,
@@ -188,7 +188,7 @@ impl Components {
             changes,
             rejoins,
             read_views: self.read_views,
-            keeper: self.keeper,
+            snapshots: self.snapshots,
             digests: self.digests,
             history: self.history,
             refusal: Arc::new(refusal),
@@ -226,13 +226,13 @@ impl Components {
     ) -> (Responder, Arc<Repair>) {
         let participant = Arc::new(Participant::new(
             Arc::clone(&self.read_views),
-            self.keeper.clone(),
+            self.snapshots.clone(),
             &self.live.load().node.data_dir,
         ));
         let repair = Repair {
             replica: Arc::clone(replica),
             machine: Arc::clone(&self.machine),
-            keeper: self.keeper.clone(),
+            snapshots: self.snapshots.clone(),
             participant: Arc::clone(&participant),
         };
         let lag = ApplyLag {
@@ -249,7 +249,7 @@ impl Components {
             reads: Arc::clone(reads),
             effects: Arc::clone(&self.effects),
             participant,
-            keeper: self.keeper.clone(),
+            snapshots: self.snapshots.clone(),
             alarms: Arc::clone(&self.alarms),
             suspect_snapshot: Arc::clone(&self.failed_snapshots),
         };
@@ -279,7 +279,7 @@ impl Components {
             log: self.log.clone(),
             lease: Arc::clone(&self.lease),
             clock: Arc::clone(&self.clock),
-            snapshots: self.keeper.taken(),
+            snapshots: self.snapshots.taken(),
             quarantine: Arc::clone(&self.quarantine),
             config: self.live.clone(),
         };
@@ -348,7 +348,7 @@ impl Member {
         let bound = retention::bound_log(
             self.replica.raft.clone(),
             self.replica.log.clone(),
-            self.keeper.clone(),
+            self.snapshots.clone(),
             retention::Members {
                 followers: matched,
                 health: Arc::clone(&self.health),
@@ -428,7 +428,7 @@ impl Member {
     pub(super) fn spawn_checks(&self) {
         let scrubber = Scrubber {
             replica: Arc::clone(&self.replica),
-            keeper: self.keeper.clone(),
+            snapshots: self.snapshots.clone(),
             alarms: Arc::clone(&self.alarms),
             resignation: Arc::clone(&self.resignation),
         };
@@ -476,7 +476,7 @@ impl Member {
         if crate::host::simulated().is_none() {
             let disk = DiskWatch {
                 replica: Arc::clone(&self.replica),
-                keeper: self.keeper.clone(),
+                snapshots: self.snapshots.clone(),
                 alarms: Arc::clone(&self.alarms),
                 health: Arc::clone(&self.health),
             };

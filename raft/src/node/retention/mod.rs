@@ -56,7 +56,7 @@ fn due(log_bytes: u64, least: u64, footprint: Footprint, free_disk: u64) -> Opti
 pub(super) async fn bound_log(
     raft: Raft,
     log: LogStore,
-    keeper: SnapshotStore,
+    snapshots: SnapshotStore,
     members: Members,
     mut progress: watch::Receiver<Progress>,
     config: Live,
@@ -88,7 +88,7 @@ pub(super) async fn bound_log(
             }
             continue;
         }
-        let (measured, disk) = (keeper.clone(), log.clone());
+        let (measured, disk) = (snapshots.clone(), log.clone());
         let incremental_from = config.load().extensions().incremental_snapshot_bytes;
         let measuring = spawn_blocking(move || {
             measured.prepare_checkpoints(incremental_from);

@@ -42,7 +42,7 @@ async fn a_request_is_answered_around_the_limit_of_frames_in_flight() {
 #[tokio::test]
 async fn a_snapshot_header_is_accepted_up_to_the_limit() {
     let (address, _) = serve(Vote::new_committed(5, 3)).await;
-    let limit = snapshot::protocol::MAX_HEAD_BYTES;
+    let limit = transfer::protocol::MAX_HEAD_BYTES;
     let head = Head { vote: Vote::default(), meta: SnapshotMeta::default(), bytes: 0, seal: 0, from: 0 };
     for size in limit - 1..=limit + 1 {
         let mut body = [&(size as u32).to_le_bytes()[..], &wire::encode(&head)].concat();

@@ -213,14 +213,14 @@ async fn the_scrub_reads_each_file_once_and_leaves_no_other_in_the_snapshot() {
     let mut large = CommandBuffer::default();
     large.push(&[b"SET", b"large", &vec![1; 1 << 20]]);
     machine.apply([normal(301, Batch::new(301, 0, [&large]))]).await.unwrap();
-    let (old, keeper, mut read) = (build(&mut machine).await, machine.keeper(), 0);
+    let (old, snapshots, mut read) = (build(&mut machine).await, machine.snapshots(), 0);
     adapter.compact().await.unwrap();
-    assert!(keeper.shares_files());
-    assert_eq!(keeper.verify_shared_files(|bytes| read += bytes), None);
+    assert!(snapshots.shares_files());
+    assert_eq!(snapshots.verify_shared_files(|bytes| read += bytes), None);
     assert!((1 << 20..5 << 18).contains(&read) && !old.exists(), "{read} bytes");
 
     let renewed = machine.get_current_snapshot().await.unwrap().unwrap().snapshot.path.clone();
     corrupt_tables(&renewed);
-    assert!(keeper.verify_shared_files(|_| {}).is_some_and(|damage| damage.contains("Corruption")));
+    assert!(snapshots.verify_shared_files(|_| {}).is_some_and(|damage| damage.contains("Corruption")));
     assert!(renewed.exists());
 }
