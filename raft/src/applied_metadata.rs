@@ -62,7 +62,7 @@ pub enum MarkError {
     Tickets,
 }
 
-/// A large write that is split across several log entries; see [`crate::state_machine::chunk_assembler`].
+/// A large write that is split across several log entries, until the state machine has reassembled it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Upload {
     /// The entry with the first chunk.

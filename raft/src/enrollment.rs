@@ -34,7 +34,7 @@ pub(crate) struct Enrollment {
 pub(crate) enum EnrollmentKind {
     /// As a founder listed in `cluster.members`.
     Configured(Members),
-    /// As a founder discovered through `cluster.join` by [`crate::node::assembly`].
+    /// As a founder discovered through `cluster.join` and `cluster.size`.
     Discovered(Members),
     /// By `RAFT.CLUSTER INIT`.
     Founder(Members),

@@ -1,7 +1,7 @@
 //! Which members count when replicas differ.
 //!
-//! A *witness* has computed its content from the log itself, or has had its [copy](crate::snapshot::provenance) confirmed. Any
-//! other member would agree with its source even if that is wrong, also on the effects of later entries.
+//! A *witness* has computed its content from the log itself, or has had its [copy](crate::snapshot::provenance)
+//! confirmed. Any other member would agree with its source even if that is wrong, also on the effects of later entries.
 
 use std::collections::BTreeSet;
 

@@ -19,9 +19,9 @@
 //! | [`measures`] | event counters |
 //! | [`claim`] | the node's id and cluster at startup |
 //!
-//! [`Node::begin`] reads the node's [enrollment](crate::enrollment). Its [`lifecycle`] then opens its data, checks it with its
-//! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
-//! [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
+//! [`Node::begin`] reads the node's [enrollment](crate::enrollment). Its [`lifecycle`] then opens its data, checks it
+//! with its peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles
+//! that [`member`] gives them. [`crate::repair`] handles a node whose data is lost or wrong.
 
 mod apply_queue;
 mod assembly;
@@ -64,8 +64,8 @@ use crate::task::boxed::Boxed;
 pub struct Node;
 
 impl Node {
-    /// Starts a member on `adapter`, serving its peers on `raft_listener`. Returns immediately, so that clients can query
-    /// the node's status while it starts. Must be called inside a tokio runtime.
+    /// Starts a member on `adapter`, serving its peers on `raft_listener`. Returns immediately, so that clients can
+    /// query the node's status while it starts. Must be called inside a tokio runtime.
     ///
     /// A node without data arrives once all members are up or a leader has admitted it. A node with neither configured
     /// members nor a stored identity starts unclustered, and waits to create or join a cluster. With a `hold`, log

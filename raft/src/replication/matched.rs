@@ -2,8 +2,8 @@
 //!
 //! openraft tracks the same indexes, and stops the leader if a follower reports that it lacks entries that it has
 //! acknowledged. Such a follower has lost part of its log, for example because an old copy of its data directory was
-//! restored. The leader sends the match index with every append ([`wire`](crate::network::wire)), so that the follower detects
-//! the loss, and contradicting responses are hidden from openraft.
+//! restored. The leader sends the match index with every append ([`wire`](crate::network::wire)), so that the follower
+//! detects the loss, and contradicting responses are hidden from openraft.
 //!
 //! The leader does not purge entries that a follower is still catching up on; see
 //! [`retention`](crate::node::retention).

@@ -15,7 +15,8 @@
 //! | [`reserve`] | disk space that snapshots leave free for the log |
 //! | [`attempts`] | retries of failed snapshot work |
 //!
-//! The [state machine](crate::state_machine) installs snapshots, and [`crate::node::retention`] decides when to take one.
+//! The [state machine](crate::state_machine) installs snapshots, and [`crate::node::retention`] decides when to take
+//! one.
 
 pub(crate) mod attempts;
 pub(crate) mod builder;

@@ -8,7 +8,7 @@
 //! snapshot: request  := length u32 | head (postcard) | the file, from the offset in the head to its end
 //!           response := 0x00 * n | 0x01 | SnapshotResponse (postcard)
 //! fetch:    request  := wanted (postcard) | none, or the head of what has arrived (postcard)
-//!           response := empty, or 0x00 * n | 0x01 | length u32 | head (postcard) | the stream, from the offset in the head
+//!           response := empty, or 0x00 * n | 0x01 | length u32 | head (postcard) | the stream, from the offset
 //! ```
 //! The receiver keeps the data of an interrupted transfer. The sender first asks how much of the same file has arrived,
 //! and resumes from there. A file is identified by its sender, log ID and *seal*: a checksum of both ends of the file,
@@ -23,8 +23,9 @@
 //! requests, of which only the last states the length and triggers the installation. Its seal is a checksum of the
 //! checkpoint's name. To resume, the sender generates the same bytes again and skips those that have arrived.
 //!
-//! A leader [sends](mod@send) its snapshot unasked. A node that rebuilds its storage [fetches](fetch) one, from any member.
-//! The stream then travels in the response, after zero bytes that the sender writes while it skips to the offset.
+//! A leader [sends](mod@send) its snapshot unasked. A node that rebuilds its storage [fetches](fetch) one, from any
+//! member. The stream then travels in the response, after zero bytes that the sender writes while it skips to the
+//! offset.
 //!
 //! Installation can take long, so the receiver sends a zero byte every second until it is done. In either direction,
 //! ten seconds without a byte therefore mean that the peer has failed.

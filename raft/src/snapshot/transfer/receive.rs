@@ -232,7 +232,8 @@ impl Partial {
     pub(super) fn resume(&mut self) {
         (self.resumed_at, self.moved) = (self.spool.have, Instant::now());
         if self.resumed_at > 0 {
-            tracing::info!(snapshot = %self.head.meta.snapshot_id, from = self.resumed_at, "resuming a snapshot transfer");
+            let snapshot = &self.head.meta.snapshot_id;
+            tracing::info!(%snapshot, from = self.resumed_at, "resuming a snapshot transfer");
         }
     }
 
