@@ -37,7 +37,7 @@
 mod acknowledgements;
 mod announce;
 mod apply_lag;
-pub(crate) mod changes;
+mod changes;
 mod cluster_access;
 mod cluster_map;
 pub(crate) mod comparison;
@@ -45,14 +45,14 @@ mod coordinator;
 mod disk_watch;
 mod inbound;
 mod introduction;
-mod log_check;
+pub(crate) mod log_check;
 mod majority;
 mod metrics;
 mod pacing;
 mod prefetch;
-mod rejoining;
+pub(crate) mod rejoining;
 mod report;
-pub(crate) mod resignation;
+mod resignation;
 mod responder;
 mod saving;
 pub(crate) mod scrub;
@@ -135,7 +135,7 @@ pub(super) struct Member {
 
     // Snapshots and integrity.
     read_views: Arc<ReadViews>,
-    keeper: SnapshotStore,
+    snapshots: SnapshotStore,
     backups: Backups,
     digests: Arc<Digests>,
     history: Arc<History>,
