@@ -9,9 +9,9 @@ use tokio::time::{Duration, sleep};
 
 use super::RaftConsensus;
 use crate::election::leadership::Route;
+use crate::host;
 use crate::proposer::Outcome;
 use crate::task::boxed::Boxed;
-use crate::{host, version};
 
 /// The chunk size in bytes, small enough for every node to persist quickly.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -29,6 +29,9 @@ const META: &str = "meta";
 pub(super) const WITH_JOURNAL: u32 = 3;
 pub(super) const WITH_SEGMENTS: u32 = 4;
 
+/// A key and its value.
+type Row = (Box<[u8]>, Box<[u8]>);
+
 pub(super) struct Database {
     db: DB,
     path: PathBuf,
@@ -113,7 +116,7 @@ impl Database {
         Ok(self.db.iterator_cf_opt(self.family(ENTRIES)?, options, mode).map(|item| self.decode(item)))
     }
 
-    fn decode(&self, item: Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>) -> Result<Entry, OpenError> {
+    fn decode(&self, item: Result<Row, rocksdb::Error>) -> Result<Entry, OpenError> {
         let (key, frame) = item.map_err(|error| failed(&self.path, &error))?;
         let damaged = |reason: String| OpenError::damaged(&self.path, reason);
         let key =
