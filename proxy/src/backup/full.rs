@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft::backup::{LogError, Point};
-use raft::version::WITH_SHARED_STATE;
 use tokio::time::Instant;
 
 use super::catalog::{BackupFile, Catalog};
@@ -21,14 +20,8 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
     let (mut task, mut failures) = (FullBackups { scheduler: &scheduler, readable: None }, 0);
     loop {
         scheduler.until_leader().await;
-        if scheduler.handle.cluster_version() < WITH_SHARED_STATE {
-            scheduler.handle.finalize_new().await;
-        }
         if crate::cluster::adoption::local_state(&scheduler.handle).await.is_ok_and(|state| state.is_some()) {
             scheduler.status.lock().backup_error = "they begin when the data is adopted".to_owned();
-        } else if scheduler.handle.cluster_version() < WITH_SHARED_STATE {
-            scheduler.status.lock().backup_error =
-                format!("scheduled backups need cluster version {WITH_SHARED_STATE}: finalize the upgrade");
         } else {
             match task.round().await {
                 Ok(next) => {

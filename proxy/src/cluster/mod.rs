@@ -3,6 +3,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`respondent`] | answers requests from the proxies of other members |
+//! | [`version`] | refuses what needs a newer cluster version |
 //! | [`view`] | caches the cluster version and the state of the members |
 //! | [`shared_state`] | reads the proxies' own replicated state |
 //! | [`adoption`] | turns the existing data of a storage into the cluster's |
@@ -14,4 +15,5 @@ pub(crate) mod content;
 pub(crate) mod respondent;
 pub(crate) mod shared_state;
 pub(crate) mod shedding;
+pub(crate) mod version;
 pub(crate) mod view;

@@ -33,10 +33,10 @@ impl ClusterView {
         self.version.load(Relaxed) >= version
     }
 
-    /// The cluster version, as far as this node has applied the log.
+    /// The version to build an entry for: the applied one, but at least the oldest at which a write is accepted.
     pub(crate) fn version(&self) -> u16 {
         self.has_version(raft::version::newest());
-        self.version.load(Relaxed)
+        self.version.load(Relaxed).max(raft::version::PREVIOUS)
     }
 
     /// The recent state of all members.

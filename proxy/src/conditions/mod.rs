@@ -131,10 +131,9 @@ async fn of_service(shared: &Shared) -> [Option<Condition>; 7] {
 
 async fn of_adoption(shared: &Shared) -> Option<Condition> {
     match shared.adoption.gate.route(&shared.handle).await? {
-        Route::Source(node) if shared.has_version(adapter::version::WITH_LIVE_ADOPTION) => Some(kind::NOT_REPLICATED.with(format!(
+        Route::Source(node) => Some(kind::NOT_REPLICATED.with(format!(
             "the data is not replicated yet: only the storage of node {node} has it, until `raft-proxy ctl adopt` completes"
         ))),
-        Route::Source(_) => Some(kind::LOADING.with("data is being adopted, so commands are refused")),
         Route::Blocked(reason) => Some(kind::LOADING.with(format!("commands are refused: {reason}"))),
         Route::Cluster | Route::Unknown => None,
     }

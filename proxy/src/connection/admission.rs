@@ -4,14 +4,15 @@ use adapter::command::{self, Flags, Group, Handler, once, text};
 use adapter::error::Outcome;
 use adapter::{Spec, Stop};
 use raft::Room;
-use raft::version::{FIRST, WITH_DATABASES};
+use raft::version::PREVIOUS;
 
 use super::caller::Caller;
 use super::classify::READ;
-use super::commands::pubsub::{is_barred, publishes};
+use super::commands::pubsub::is_barred;
+use crate::cluster::version;
 use crate::eviction::data_limit;
-use crate::local_commands::{self, NO_DEBUGGER, databases};
-use crate::resp::errors::RespError;
+use crate::local_commands::in_log::innermost;
+use crate::local_commands::{self, NO_DEBUGGER};
 use crate::resp::lookup::{Found, find};
 use crate::session::Session;
 
@@ -43,17 +44,14 @@ pub(super) fn check(caller: &Caller, args: &[&[u8]], stale_users: Option<&Stop>)
     if names_reserved_key(found.spec, args) { Err(RESERVED_KEY) } else { Ok(found) }
 }
 
-/// Rejects a call that depends on the cluster version if that is too low or unknown.
+/// Rejects a call that needs a newer cluster version.
 pub(super) async fn check_version(caller: &Caller, spec: &'static Spec, args: &[&[u8]]) -> Outcome<()> {
-    // A message that is published in a transaction goes through the log.
-    let is_queued = publishes(spec) && caller.session.transaction.is_some();
-    let needed = match command::recent::required_version(spec, args) {
-        FIRST if is_queued || databases::depends_on_version(spec, args) => WITH_DATABASES,
-        needed => needed,
-    };
-    if !caller.shared.has_version(needed) {
-        databases::learn_version(&caller.shared, needed).await.map_err(|error| error.stop())?;
-        databases::check_version(&caller.shared, spec, args)?;
+    let (spec, args) = innermost(spec, args).unwrap_or((spec, args));
+    let needed = command::version_of(spec, args).max(PREVIOUS);
+    // `raft` serves nothing below the previous version. A script is logged with the version, so that must be known.
+    let depends_on_version = needed > PREVIOUS || spec.group == Group::Scripting;
+    if depends_on_version && !caller.shared.has_version(needed) {
+        Box::pin(version::require(&caller.shared.handle, needed)).await?;
     }
     Ok(())
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use adapter::Reply;
 use adapter::batch::CommandBuffer;
 use adapter::command::{arg, scripting};
-use adapter::version::WITH_CACHED_READ_SCRIPTS;
 use bytes::Bytes;
 use conf::Consistency;
 
@@ -17,10 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Caches the new scripts of those calls that are `EVAL_RO`, and waits until this node has them.
 pub(super) async fn add(shared: &Shared, calls: Vec<Vec<Bytes>>) {
     let handle = &shared.handle;
-    if !shared.has_version(WITH_CACHED_READ_SCRIPTS)
-        || !handle.proxies().has_majority()
-        || handle.room() != raft::Room::Enough
-    {
+    if !handle.proxies().has_majority() || handle.room() != raft::Room::Enough {
         return;
     }
     let mut commands = CommandBuffer::default();

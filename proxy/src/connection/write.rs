@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use adapter::batch::Scope;
 use adapter::command::DEFERRED;
-use adapter::version::WITH_METER;
 use adapter::{CommandBuffer, Reply};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -80,14 +79,11 @@ impl Store {
         commands: &mut CommandBuffer,
         is_transaction: bool,
     ) -> Result<Vec<Reply>, Reply> {
-        let (mut proposal, mut copy) = (std::mem::take(commands), None);
-        if caller.shared.has_version(WITH_METER) {
-            copy = (proposal.bytes().len() <= MAX_DEFERRABLE_BYTES).then(|| proposal.clone());
-            let mut scope = Scope::new(caller.shared.command_limits().await);
-            (scope.is_transaction, scope.is_deferrable) = (is_transaction, copy.is_some());
-            proposal = proposal.in_scope(scope);
-        }
-        let mut replies = self.propose(caller, proposal, None).await?;
+        let proposal = std::mem::take(commands);
+        let copy = (proposal.bytes().len() <= MAX_DEFERRABLE_BYTES).then(|| proposal.clone());
+        let mut scope = Scope::new(caller.shared.command_limits().await);
+        (scope.is_transaction, scope.is_deferrable) = (is_transaction, copy.is_some());
+        let mut replies = self.propose(caller, proposal.in_scope(scope), None).await?;
         if let Some(copy) = copy.filter(|_| replies.last() == Some(&DEFERRED)) {
             let mut each = replies.iter();
             let deferred = copy.commands().rewrite(|_| each.next() == Some(&DEFERRED));

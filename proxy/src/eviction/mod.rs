@@ -13,7 +13,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use adapter::command::eviction::VERSION;
 use adapter::command::generic::NO_LFU;
 use adapter::command::{Flags, arg};
 use adapter::{Reply, Spec};
@@ -129,7 +128,6 @@ impl Eviction {
         match *self.verdict.borrow() {
             Some((known, Verdict::Off)) if known == settings => None,
             Some((known, verdict)) if known == settings => Some(verdict == Verdict::Refuse),
-            _ if self.handle.cluster_version() < VERSION => None,
             _ => {
                 self.turned_on.notify_waiters();
                 Some(false)
@@ -182,7 +180,6 @@ impl Eviction {
     /// Whether the policy is LFU, which counts accesses even without a limit.
     fn counts_accesses(&self) -> bool {
         self.config.load().limits.eviction_policy.order() == Some(EvictionOrder::Lfu)
-            && self.handle.cluster_version() >= VERSION
     }
 
     /// Records another node's usage report, and returns this node's verdict.
@@ -201,9 +198,9 @@ impl Eviction {
         tokio::join!(self.share_usage(), self.evict());
     }
 
-    /// The settings in force; none before the cluster version allows eviction.
+    /// The settings in force; none if eviction is off.
     fn settings(&self) -> Option<Settings> {
-        Settings::of(&self.config.load()).filter(|_| self.handle.cluster_version() >= VERSION)
+        Settings::of(&self.config.load())
     }
 
     fn leader(&self) -> LeaderPlace {

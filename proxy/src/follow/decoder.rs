@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use adapter::command::follow::{self, Link, Steps};
 use adapter::command::selection::Selection;
-use adapter::command::{self, arg, recent, replicated};
+use adapter::command::{self, arg, replicated};
 use adapter::{Reply, aof, rdb};
 use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
@@ -184,7 +184,7 @@ impl Decoder {
         check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
         let spec = follow::check(&call).map_err(Link::Stopped)?;
         let refuse = |reason: &str| Err(Link::Stopped(format!("command '{}' {reason}", spec.name)));
-        if recent::required_version(spec, &call) > self.cluster_version {
+        if command::version_of(spec, &call) > self.cluster_version {
             return refuse("needs a later cluster version");
         }
         if let Err(Reply::Error(error)) =

@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use super::context::Context;
 use super::{acl_file, command_entry, help};
 use crate::clients::Client;
+use crate::cluster::version;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::named;
 use crate::shared::Shared;
@@ -119,7 +120,7 @@ pub(super) async fn change(shared: &Shared, make: impl Fn(&Table) -> Outcome<Cha
         if put.is_empty() && removed.is_empty() {
             return Ok((put, removed));
         }
-        put.iter().try_for_each(|user| super::databases::require_version(shared, user.version()))?;
+        version::require(&shared.handle, put.iter().map(User::version).max().unwrap_or(0)).await?;
         let names: Vec<&[u8]> = removed.iter().map(|name| &name[..]).collect();
         if let Some(index) =
             shared.users.commit(table.version, &put.iter().collect::<Vec<_>>(), &names).await?

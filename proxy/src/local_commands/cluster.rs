@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use adapter::command::{arg, follow, text};
 use adapter::error::Outcome;
-use adapter::version::WITH_LIVE_ADOPTION;
 use adapter::{FactValue, Reply, Stop};
 use conf::Consistency;
 use raft::handle::Change;
 use raft::status::{NodeStatus, Role};
 
 use super::context::Context;
-use super::{databases, help, nodes};
+use super::{help, nodes};
 use crate::cluster::adoption;
 use crate::conditions::Verdict;
 use crate::resp::errors::RespError;
@@ -137,9 +136,9 @@ async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     if status.role != Role::Standalone && status.cluster_id.is_empty() {
         init(context, None).await?;
     }
-    databases::learn_version(shared, WITH_LIVE_ADOPTION).await.map_err(|error| error.stop())?;
+    handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
     shared.adoption.check_node(handle).await.map_err(failed)?;
-    shared.adoption.run_within(handle, limits).await.map_err(failed)?;
+    shared.adoption.run(handle, limits).await.map_err(failed)?;
     Ok(Reply::Status(format!("OK {}", handle.status().cluster_id).trim_end().to_owned().into()))
 }
 

@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use adapter::command::{arg, eviction, glob, text};
+use adapter::command::{arg, glob, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use conf::options::ConfigOption;
 use conf::redis_parameters::{IMMUTABLE, PROTECTED};
-use raft::ReadError;
-use raft::version::WITH_SHARED_STATE;
+use raft::{Consistency, ReadError};
 
 use super::context::Context;
 use super::parameters::{self, Meaning};
-use super::{acl, databases, help};
+use super::{acl, help};
 use crate::config::cluster_settings::{self, UNSET};
 use crate::config::reload::{Refused, Setting};
 use crate::resp::errors::RespError;
@@ -102,14 +101,6 @@ async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     if !of_cluster.is_empty() && is_replicated(shared).await? {
         settings.retain(|(_, setting)| cluster_wide(setting).is_none_or(|(_, value)| value != UNSET));
     } else {
-        // A cluster version without replicated settings does not support eviction either.
-        let evicts = |(option, value): &(&ConfigOption, String)| {
-            option.name() == "limits.eviction_policy"
-                && ![UNSET, "noeviction"].iter().any(|off| value.eq_ignore_ascii_case(off))
-        };
-        if of_cluster.iter().any(evicts) && shared.is_clustered() {
-            databases::require_version(shared, eviction::VERSION)?;
-        }
         of_cluster.clear();
     }
     let (names, mut settings): (Vec<String>, Vec<Setting>) = settings.into_iter().unzip();
@@ -130,13 +121,13 @@ fn cluster_wide(setting: &Setting) -> Option<(&'static ConfigOption, String)> {
     }
 }
 
-/// Whether this node is in a cluster whose log can hold settings.
+/// Whether this node is a member of a cluster.
 async fn is_replicated(shared: &Shared) -> Outcome<bool> {
     if !shared.is_clustered() {
         return Ok(false);
     }
-    match databases::learn_version(shared, WITH_SHARED_STATE).await {
-        Ok(()) => Ok(shared.has_version(WITH_SHARED_STATE)),
+    match shared.handle.read_barrier(Consistency::Eventual, 0).await {
+        Ok(()) => Ok(true),
         Err(ReadError::NoCluster) => Ok(false),
         Err(error) => Err(error.stop()),
     }

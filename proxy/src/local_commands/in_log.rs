@@ -4,35 +4,16 @@
 use adapter::command::attribution::Attribution;
 use adapter::command::scripting::calls::origin_of;
 use adapter::command::scripting::{self, SCRIPT, ScriptContext};
-use adapter::command::{self, Flags, Group, InnerCall, Spec, acl, once, revision};
+use adapter::command::{self, Group, InnerCall, Spec, acl, once, revision};
 use adapter::error::Outcome;
-use adapter::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
-use adapter::{CommandBuffer, Stop, StorageError};
+use adapter::{CommandBuffer, StorageError};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::EXEC_WITHOUT_MULTI;
-use super::databases::{self, NOT_YET, has_several};
 use crate::clients::Client;
 use crate::shared::Shared;
 use crate::users::SessionUser;
-
-/// Returned while a downgrade to a release without scripts and sessions is still possible.
-const NOT_YET_KEPT: Stop = Stop::text(
-    "ERR scripts and sessions are not available until the cluster version is 3 or later: upgrade all nodes, then call \
-     RAFT.CLUSTER VERSION FINALIZE",
-);
-
-const NOT_YET_WAITING: Stop = Stop::text(
-    "ERR blocking commands are not available until the cluster version is 3 or later: upgrade all nodes, then call \
-     RAFT.CLUSTER VERSION FINALIZE",
-);
-
-/// Returned while a downgrade to a release without logged messages is still possible.
-const NOT_YET_PUBLISHED: Stop = Stop::text(
-    "ERR nothing can be published in transactions and scripts until the cluster version is 3 or later: upgrade all \
-     nodes, then call RAFT.CLUSTER VERSION FINALIZE",
-);
 
 /// Commands that name databases among their arguments.
 const NAMING: &[&str] = &["copy", "move", "swapdb"];
@@ -40,7 +21,7 @@ const NAMING: &[&str] = &["copy", "move", "swapdb"];
 /// The context that is logged with a command.
 #[derive(Debug, Default)]
 pub(crate) struct LogContext {
-    /// Omitted unless needed, so that releases without databases can read the entries of older cluster versions.
+    /// Omitted for database 0, unless the command can refer to another.
     database: Option<u8>,
     /// The argument position of the script command, and its encoded limits.
     script: Option<(usize, Vec<u8>)>,
@@ -61,62 +42,26 @@ impl LogContext {
         user: &SessionUser,
         tracks: bool,
     ) -> Outcome<Self> {
-        if spec.flags.has(Flags::BLOCKING) && !has_several(shared) {
-            return Err(NOT_YET_WAITING);
-        }
-        if spec.group == Group::Sessions {
-            if !has_several(shared) {
-                return Err(NOT_YET_KEPT);
-            }
-            // After `MULTI`, the connection handles `RAFT.ONCE … EXEC` before it gets here.
-            if once::runs_exec(args) {
-                return Err(EXEC_WITHOUT_MULTI);
-            }
+        // After `MULTI`, the connection handles `RAFT.ONCE … EXEC` before it gets here.
+        if spec.group == Group::Sessions && once::runs_exec(args) {
+            return Err(EXEC_WITHOUT_MULTI);
         }
         let outer = spec;
         let (spec, inner) = innermost(spec, args)?;
-        databases::check_version(shared, spec, inner)?;
         if spec.group == Group::Scripting {
             // Every node runs a script inside `RAFT.IF`, and `RAFT.ONCE` stores its reply, so all need the same limits.
             let is_conditional = outer.name == revision::IF
                 || command::nested_call(outer, args)?.is_some_and(|(nested, _)| nested.name == revision::IF);
-            let logs_reads =
-                tracks || is_conditional && shared.handle.cluster_version() >= WITH_CONDITIONAL_SCRIPT_LIMITS;
-            return Self::of_scripting(
-                shared,
-                database,
-                spec,
-                args.len() - inner.len(),
-                (caller, user, logs_reads),
-            );
-        }
-        if spec.group == Group::PubSub && spec.handler.may_write() && !has_several(shared) {
-            return Err(NOT_YET_PUBLISHED);
+            let runs =
+                scripting::is_run(spec.name) || script_reads_by_log(spec, user, tracks || is_conditional);
+            let script = runs.then(|| (args.len() - inner.len(), terms(shared, caller, user).encode()));
+            return Ok(Self { database: Some(database), script, ..Self::default() });
         }
         if !NAMING.contains(&spec.name) {
             return Ok(Self::of_read(database));
         }
         command::check_databases(spec.name, inner, shared.config.load().limits.databases)?;
-        if has_several(shared) {
-            return Ok(Self { database: Some(database), ..Self::default() });
-        }
-        command::check_databases(spec.name, inner, 1).map_err(|_| NOT_YET)?;
-        if spec.name == "swapdb" { Err(NOT_YET) } else { Ok(Self::default()) }
-    }
-
-    fn of_scripting(
-        shared: &Shared,
-        database: u8,
-        spec: &Spec,
-        at: usize,
-        (caller, user, logs_reads): (&Client, &SessionUser, bool),
-    ) -> Outcome<Self> {
-        if !has_several(shared) {
-            return Err(NOT_YET_KEPT);
-        }
-        let runs = scripting::is_run(spec.name) || script_reads_by_log(spec, user, logs_reads);
-        let script = runs.then(|| (at, terms(shared, caller, user).encode()));
-        Ok(Self { database: Some(database), script, ..Self::default() })
+        Ok(Self { database: Some(database), ..Self::default() })
     }
 
     /// The context of a command that refers to no other database.
@@ -150,7 +95,7 @@ impl LogContext {
             }
             None => whole.extend_from_slice(args),
         }
-        // Every release that understands a prefix also understands database numbers.
+        // A prefixed command always names its database.
         let database = self.database.or((!prefix.is_empty()).then_some(0));
         commands.push_in(database, &whole);
     }
@@ -203,7 +148,10 @@ fn terms(shared: &Shared, caller: &Client, user: &SessionUser) -> ScriptContext 
 }
 
 /// Unwraps nested commands, such as `RAFT.IF`, down to the innermost one.
-fn innermost<'a, 'b>(mut spec: &'static Spec, mut args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
+pub(crate) fn innermost<'a, 'b>(
+    mut spec: &'static Spec,
+    mut args: &'a [&'b [u8]],
+) -> Outcome<InnerCall<'a, 'b>> {
     while let Some(nested) = command::nested_call(spec, args)? {
         (spec, args) = nested;
     }

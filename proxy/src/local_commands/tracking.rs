@@ -7,7 +7,6 @@ use adapter::{Reply, Stop};
 use bytes::Bytes;
 
 use super::context::Context;
-use super::databases::has_several;
 use crate::tracking::Options;
 
 const ONE_TARGET: Stop = Stop::text("ERR A client can only redirect to a single other client");
@@ -30,11 +29,6 @@ const YES_WITHOUT_OPTIN: Stop =
     Stop::text("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
 const NO_WITHOUT_OPTOUT: Stop =
     Stop::text("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
-/// Returned while a downgrade is still possible to a release whose log does not attribute commands to connections.
-const NOT_YET: Stop = Stop::text(
-    "ERR keys are not tracked until the cluster version is 3 or later: upgrade all nodes, then call RAFT.CLUSTER \
-     VERSION FINALIZE",
-);
 
 /// `CLIENT TRACKING (ON | OFF) [REDIRECT id] [PREFIX prefix [PREFIX prefix …]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) fn tracking(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
@@ -50,9 +44,6 @@ pub(super) fn tracking(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Rep
     check(&options, tracker.options.as_ref(), !prefixes.is_empty())?;
     if options.broadcasts {
         check_prefixes(&prefixes, tracker.prefixes.iter())?;
-    }
-    if !has_several(context.shared) {
-        return Err(NOT_YET);
     }
     let prefixes = match options.broadcasts && prefixes.is_empty() {
         true => vec![Bytes::new()],

@@ -12,7 +12,6 @@ use adapter::keyspace::SHARED_STATE;
 use adapter::{CommandBuffer, Reply};
 use bytes::Bytes;
 use raft::handle::Lead;
-use raft::version::WITH_SHARED_STATE;
 use raft::{Consistency, Handle};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -84,7 +83,7 @@ impl LogLink {
 
     async fn sync(&self, nodes: &mut PolledSet, synced: Option<u64>, is_check: bool) -> Option<u64> {
         let (status, mut changes) = (self.handle.status(), self.here.take_changes());
-        if self.handle.cluster_version() < WITH_SHARED_STATE || !self.handle.proxies().has_majority() {
+        if !self.handle.proxies().has_majority() {
             return None;
         }
         let (node, listed) = (Bytes::from(status.id.to_string()), nodes.members(&self.handle).await?);

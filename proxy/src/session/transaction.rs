@@ -46,8 +46,6 @@ pub(crate) enum Queued {
     Data(Found),
     /// A command that the proxy handles itself, with its arguments.
     Front(Found, Vec<Bytes>),
-    /// A message, with its channel, and whether that is a shard channel.
-    Message(Found, Bytes, bool),
     /// A command whose reply is already known.
     Answered(Reply),
 }
@@ -71,13 +69,7 @@ impl Transaction {
         in_log.push(&mut self.data, args);
         self.adds_to_data |= data_limit::adds(found.spec, args);
         self.authors.push(author);
-        self.queued.push(match found.spec.name {
-            name @ ("publish" | "spublish") => {
-                self.kept_bytes += args[1].len();
-                Queued::Message(found, Bytes::copy_from_slice(args[1]), name == "spublish")
-            }
-            _ => Queued::Data(found),
-        });
+        self.queued.push(Queued::Data(found));
         self.writes |= found.spec.handler.may_write();
     }
 

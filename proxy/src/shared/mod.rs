@@ -170,7 +170,7 @@ impl Shared {
         self.cluster.has_version(version)
     }
 
-    /// The cluster version, as far as this node has applied the log.
+    /// The cluster version to build an entry for.
     pub fn cluster_version(&self) -> u16 {
         self.cluster.version()
     }

@@ -7,6 +7,7 @@ use adapter::{CommandBuffer, Reply, Stop};
 use conf::Consistency;
 
 use super::Users;
+use crate::cluster::version::require;
 use crate::resp::errors::RespError;
 
 impl Users {
@@ -51,13 +52,7 @@ impl Users {
             let (version, _) = self.stored().await?;
             let put = pending.to_commit(version);
             let Some(needed) = put.iter().map(|user| user.version()).max() else { break };
-            if self.handle.cluster_version() < raft::version::newest() {
-                self.handle.finalize_new().await;
-                catch_up().await?;
-            }
-            if self.handle.cluster_version() < needed {
-                return Err(Stop::say(format!("ERR the ACL file needs cluster version {needed}")));
-            }
+            require(&self.handle, needed).await?;
             let index = self.commit(version, &put, &[]).await?;
             catch_up().await?;
             if let Some(index) = index {

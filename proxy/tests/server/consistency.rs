@@ -277,7 +277,7 @@ async fn newcomer() -> TestServer {
 }
 
 #[tokio::test]
-async fn a_lagging_node_catches_up_before_it_checks_the_cluster_version() {
+async fn a_node_that_has_not_applied_the_cluster_version_refuses_no_command_for_it() {
     for (commands, replies) in [
         ("SELECT 1\r\n", "+OK\r\n"),
         ("WATCH k\r\n", "+OK\r\n"),
@@ -294,14 +294,13 @@ async fn a_lagging_node_catches_up_before_it_checks_the_cluster_version() {
 }
 
 #[tokio::test]
-async fn version_gated_commands_fail_if_the_cluster_version_is_unavailable() {
+async fn scripts_fail_if_the_cluster_version_is_unavailable() {
     let server = newcomer().await;
     server.service.no_quorum.store(true, Ordering::Relaxed);
     let mut client = server.client().await;
-    let refused = client.say("RAFT.ONCE none 1 INCR n\r\n").await;
+    let refused = client.say("RAFT.ONCE none 1 EVAL return(1) 0\r\n").await;
     assert!(refused.starts_with("-TIMEOUT"), "{refused}");
-    // The write must not run in the wrong database.
-    let said = client.say("MULTI\r\nSELECT 1\r\nSET k v\r\nEXEC\r\n").await;
+    let said = client.say("MULTI\r\nEVAL return(1) 0\r\nSET k v\r\nEXEC\r\n").await;
     assert!(said.contains("-TIMEOUT") && said.contains("-EXECABORT"), "{said}");
     assert_eq!(server.service.proposals.load(Ordering::Relaxed), 0);
 }

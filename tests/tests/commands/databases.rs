@@ -1,4 +1,4 @@
-//! Multiple databases: compared with Redis, replicated to every node, and gated by the cluster version.
+//! Multiple databases: compared with Redis, and replicated to every node.
 
 use redis::Value;
 use tests::ask::{ask, text_of, wait_for};
@@ -241,41 +241,6 @@ fn spread(engine: Engine) {
         cluster.leader();
     }
     check(&cluster);
-    cluster.settle();
-    cluster.assert_equal_digests();
-}
-
-#[test]
-fn there_is_one_database_until_the_cluster_version_is_raised() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    for node in &mut cluster.nodes {
-        node.speaks = Some(2);
-    }
-    cluster.launch_all();
-    let refuse = |cluster: &Cluster| {
-        let mut connection = cluster.connect(0);
-        assert_eq!(ask::<Value>(&mut connection, "SELECT 0").unwrap(), Value::Okay);
-        assert_eq!(ask::<Value>(&mut connection, "SET k v").unwrap(), Value::Okay);
-        for line in ["SELECT 1", "MOVE k 1", "COPY k k DB 1", "SWAPDB 0 1"] {
-            let error = text_of(&ask::<Value>(&mut connection, line).unwrap_err());
-            assert!(error.contains("RAFT.CLUSTER VERSION FINALIZE"), "{line}: {error}");
-        }
-        let error = text_of(&ask::<Value>(&mut connection, "MOVE k 16").unwrap_err());
-        assert_eq!(error, "ERR DB index is out of range");
-    };
-    refuse(&cluster);
-    for node in 0..3 {
-        cluster.stop(node);
-        cluster.nodes[node].speaks = None;
-        cluster.launch(node);
-        cluster.leader();
-    }
-    refuse(&cluster);
-    ask::<Value>(&mut cluster.connect(0), "RAFT.CLUSTER VERSION FINALIZE").unwrap();
-    for node in 0..3 {
-        wait_for("databases on every node", || ask::<Value>(&mut cluster.connect(node), "SELECT 1").is_ok());
-    }
-    assert_eq!(ask::<i64>(&mut cluster.connect(1), "MOVE k 1").unwrap(), 1);
     cluster.settle();
     cluster.assert_equal_digests();
 }

@@ -133,26 +133,12 @@ fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
     });
 }
 
-#[test]
-fn before_the_meter_logged_reads_run_only_on_nodes_that_compute_the_reply() {
-    check_who_reads(false);
-}
-
 /// They count against the transaction's limit, which all nodes must reach at the same command.
 #[test]
-fn the_reads_of_a_metered_transaction_run_on_every_node() {
-    check_who_reads(true);
-}
-
-fn check_who_reads(is_metered: bool) {
+fn the_reads_of_a_transaction_run_on_every_node() {
     engine::on_each_kiwi(|engine| {
         let settings = [("storage.keep_values", "0"), ("storage.cache_size", "1MiB")];
-        let mut cluster = Cluster::prepare(&[engine; 3], &settings);
-        cluster.nodes.iter_mut().for_each(|node| node.speaks = (!is_metered).then_some(6));
-        cluster.launch_all();
-        if is_metered {
-            cluster.wait_for_newest_version();
-        }
+        let cluster = Cluster::start_with(&[engine; 3], &settings);
         let leader = cluster.leader();
         // Lookups of Kiwi values, whether cached or not.
         let count = |index: usize, name: &str| cluster.backend(index, name).parse::<u64>().unwrap();
@@ -173,9 +159,7 @@ fn check_who_reads(is_metered: bool) {
             assert_eq!(format!("{:?}", replies[3]), "[+OK, \"v\"]");
             cluster.settle();
             let has_asked = [0, 1, 2].map(|index| asked_for(index) > before[index]);
-            // The client's node also computes the replies if it applies the entry before the leader has answered.
-            let answers = [0, 1, 2].map(|node| node == leader || node == index && has_asked[node]);
-            assert_eq!(has_asked, if is_metered { [true; 3] } else { answers }, "through node {}", index + 1);
+            assert_eq!(has_asked, [true; 3], "through node {}", index + 1);
         }
         cluster.assert_equal_digests();
     });

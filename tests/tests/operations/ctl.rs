@@ -91,7 +91,7 @@ fn health_reports_an_unhealthy_node_or_cluster() {
 #[test]
 fn finalizing_fails_until_the_leader_is_upgraded() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
-    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(4));
+    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(7));
     cluster.launch_all();
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
@@ -102,9 +102,9 @@ fn finalizing_fails_until_the_leader_is_upgraded() {
         let port = cluster.nodes[cluster.leader()].port;
         wait_for("a healthy cluster", || ctl(port, &["health"]).status.success());
         if index == leader {
-            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 7");
+            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 8");
         } else {
-            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 7: upgrade it first");
+            fails(port, &["version", "--finalize"], 1, "versions up to 7, not 8: upgrade it first");
         }
     }
 }

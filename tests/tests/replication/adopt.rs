@@ -404,22 +404,6 @@ fn adopt_where_it_is_refused(engine: Engine) {
 
 #[test]
 #[ignore = "make test-all: slow"]
-fn before_cluster_version_7_clients_wait_for_the_adoption() {
-    let content = content_of_several_flushes();
-    let mut cluster = Cluster::prepare(&[Engine::StandIn], &[]);
-    cluster.nodes[0].speaks = Some(6);
-    cluster.kiwi_mut(0).launch();
-    content.put(&mut cluster.kiwi(0).connect());
-    cluster.launch_all();
-    let nodes = Nodes { cluster };
-    let refused = ask(&mut nodes.cluster.connect(0), &["LLEN", "list"]).unwrap_err();
-    assert!(refused.contains("ctl adopt"), "{refused}");
-    nodes.adopt().join().unwrap().unwrap();
-    content.check(&mut nodes.cluster.connect(0));
-}
-
-#[test]
-#[ignore = "make test-all: slow"]
 fn kills_during_adoption_lose_nothing() {
     engine::on_each_kiwi(adopt_and_kill);
 }

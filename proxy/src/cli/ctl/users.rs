@@ -50,7 +50,7 @@ const SHARED_CODE: &[&str] =
     &["-function|load", "-function|delete", "-function|flush", "-function|restore", "-script|flush"];
 /// What the console and `ctl health` need.
 const VIEWER: &[&str] = &["+@connection", "-@dangerous", "+info", "+role", "+raft.status"];
-/// Discovery through Sentinel. Rules can name it from cluster version 5.
+/// Discovery through Sentinel.
 const SENTINEL: &[&str] = &["+sentinel", "-sentinel|failover"];
 
 pub(super) fn command() -> Command {
@@ -125,19 +125,13 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     let rights = if call.args.get_flag("viewer") {
         VIEWER.to_vec()
     } else if call.args.get_flag("read-only") {
-        [READER, EVENTS].concat()
+        [READER, EVENTS, SENTINEL].concat()
     } else {
         [APPLICATION, &["&*"], if is_limited { SHARED_CODE } else { &[] }].concat()
     };
     let mut rules = vec!["ACL", "SETUSER", name, "reset", "on", &hidden];
     rules.extend(keys.iter().map(String::as_str).chain(rights));
     client.call(&rules)?;
-    if call.args.get_flag("read-only") {
-        match client.call(&[&["ACL", "SETUSER", name], SENTINEL].concat()) {
-            Err(Failure::Failed(text)) if text.contains("cluster version") => {}
-            added => drop(added?),
-        }
-    }
     let everybody = plain(&client.call(&["ACL", "LIST"])?);
     let is_open = |line: &str| line.starts_with("user default on nopass ");
     if everybody.as_array().into_iter().flatten().filter_map(|line| line.as_str()).any(is_open) {

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter::command::adoption::{self, State};
-use adapter::version::WITH_LIVE_ADOPTION;
 use adapter::{Claim, LiveSource};
 use raft::Handle;
 use raft::status::Role;
@@ -122,9 +121,6 @@ impl Survey {
         self.reports.extend(adoption.reports(handle).await);
         let route = judge(&self.reports, is_late || self.reports.len() > others.len());
         let surveyed = match route {
-            Route::Source(node) if handle.cluster_version() < WITH_LIVE_ADOPTION => {
-                Route::Blocked(format!("the storage of node {node} has data; run `raft-proxy ctl adopt`"))
-            }
             Route::Source(node) if node == status.id => {
                 propose(handle, || adoption::begin(RESERVATION, node)).await?;
                 Route::Unknown

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use adapter::command::adoption::{self, Op};
-use adapter::version::WITH_VECTOR_SETS;
 use adapter::{ImportError, Loader};
 use async_trait::async_trait;
 use raft::Handle;
@@ -39,12 +38,12 @@ impl<'a> Loads<'a> {
     }
 
     /// Returns when this node has applied all chunks.
-    pub(super) async fn commit_all(&self, chunks: mpsc::Receiver<Op>) -> End {
+    async fn commit_all(&self, chunks: mpsc::Receiver<Op>) -> End {
         let (sender, mut loads) = mpsc::channel::<Vec<Op>>(QUEUED_LOADS);
         let committing = async move {
             let mut index = 0;
             while let Some(ops) = loads.recv().await {
-                self.check(&ops).map_err(|reason| AdoptionError::Command(reason.to_owned()))?;
+                self.check_room().map_err(|reason| AdoptionError::Command(reason.to_owned()))?;
                 index = commit(self.handle, || adoption::load(self.token, self.count(), &ops)).await?;
                 self.count.fetch_add(1, Relaxed);
             }
@@ -54,14 +53,8 @@ impl<'a> Loads<'a> {
         tokio::join!(committing, group(chunks, sender)).0
     }
 
-    fn check(&self, ops: &[Op]) -> Result<(), &'static str> {
-        if self.handle.cluster_version() < WITH_VECTOR_SETS
-            && ops.iter().any(|op| matches!(op, Op::Vectors(..)))
-        {
-            Err(
-                "vector sets need a newer cluster version: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
-            )
-        } else if self.handle.room() != Room::Enough {
+    fn check_room(&self) -> Result<(), &'static str> {
+        if self.handle.room() != Room::Enough {
             Err("the disks have no room for the data; add space")
         } else if self.max_bytes > 0 && self.handle.adapter().live_bytes() > Some(self.max_bytes) {
             Err("the data exceeds maxmemory (limits.max_data_bytes); raise that")

@@ -24,12 +24,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter::command::adoption::{self, HAS_DATA, State};
-use adapter::version::WITH_LIVE_ADOPTION;
 use adapter::{Claim, CommandBuffer, ImportError, ImportSource, LiveSource, Reply, failpoint};
 use bytes::Bytes;
 use conf::Consistency;
 use raft::{Handle, ProposeError, ReadError};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use self::gate::Gate;
@@ -45,8 +44,6 @@ pub(crate) const PAUSES: RangeInclusive<Duration> = Duration::from_millis(100)..
 const DEFAULT_PAUSE: Duration = Duration::from_secs(2);
 /// This much of the pause, or at most half, is left for the steps after the last copy.
 const SWITCH_TIME: Duration = Duration::from_secs(1);
-/// The number of chunks that are read ahead.
-const READ_AHEAD_CHUNKS: usize = 16;
 /// How long the storage may take to start, and an aborted adoption to end.
 const WAIT: Duration = Duration::from_secs(30);
 /// The delay between retries.
@@ -118,11 +115,7 @@ pub struct Adoption {
 
 impl Adoption {
     /// Starts an adoption or joins the running one, and waits for its result.
-    pub async fn run(&self, handle: &Handle) -> End {
-        self.run_within(handle, Limits { max_pause: DEFAULT_PAUSE, max_bytes: 0 }).await
-    }
-
-    pub(crate) async fn run_within(&self, handle: &Handle, limits: Limits) -> End {
+    pub(crate) async fn run(&self, handle: &Handle, limits: Limits) -> End {
         let mut running = {
             let mut running = self.result.lock().unwrap_or_else(PoisonError::into_inner);
             match &*running {
@@ -165,7 +158,7 @@ impl Adoption {
     pub async fn abort(&self, handle: &Handle) -> End {
         let State { token, node, complete, .. } = state(handle).await?.ok_or(AdoptionError::NotBegun)?;
         let is_member = node == handle.status().id || handle.others().contains(&node);
-        if complete || !is_member || handle.cluster_version() < WITH_LIVE_ADOPTION {
+        if complete || !is_member {
             return propose(handle, || adoption::abort(token)).await;
         }
         propose(handle, || adoption::begin(RESERVATION, node)).await?;
@@ -226,7 +219,7 @@ pub(crate) async fn resume(shared: Arc<Shared>) {
     if begun {
         tracing::info!("resuming the adoption of the storage's data");
         // The adoption task logs any error.
-        let _ = shared.adoption.run_within(handle, Limits::of(&shared)).await;
+        let _ = shared.adoption.run(handle, Limits::of(&shared)).await;
     }
 }
 
@@ -237,7 +230,7 @@ async fn adopt(handle: &Handle, limits: Limits) -> End {
     let begun = state(handle).await?;
     let token = match begun {
         Some(State { node, token, complete: true, .. }) if node == status.id => token,
-        _ => import_into_log(handle, &*source, status.id, limits).await?,
+        _ => import_into_log(handle, source.live().ok_or_else(nothing)?, status.id, limits).await?,
     };
     failpoint::reached("adoption-ended");
     hand_over(&*source).await?;
@@ -250,42 +243,28 @@ async fn adopt(handle: &Handle, limits: Limits) -> End {
 /// Writes all of the source's data to the log. Returns the token of the adoption.
 async fn import_into_log(
     handle: &Handle,
-    source: &dyn ImportSource,
+    live: &dyn LiveSource,
     node: u64,
     limits: Limits,
 ) -> Result<u64, AdoptionError> {
     let token = (rand::random::<u64>() >> (u64::BITS - TOKEN_BITS)).max(RESERVATION + 1);
     let loads = Loads::new(handle, token, limits.max_bytes);
-    let begin = async {
+    let copy = async {
+        wait_for_data(handle, live).await?;
         propose(handle, || adoption::begin(token, node)).await?;
         tracing::info!("the storage's data is being adopted");
         failpoint::reached("adoption-begun");
-        End::Ok(())
-    };
-    if let Some(live) = source.live().filter(|_| handle.cluster_version() >= WITH_LIVE_ADOPTION) {
-        let copy = async {
-            wait_for_data(handle, live).await?;
-            begin.await?;
-            live.start_relaying();
-            tokio::select! {
-                copied = live.copy(&loads, limits.max_pause - SWITCH_TIME.min(limits.max_pause / 2)) => Ok(copied?),
-                () = watch_attempt(handle, token) => Err(AdoptionError::GivenUp),
-            }
-        };
-        let copied = copy.await;
-        if copied.is_err() && local_state(handle).await?.is_some_and(|state| state.node == node) {
-            propose(handle, || adoption::begin(RESERVATION, node)).await?;
+        live.start_relaying();
+        tokio::select! {
+            copied = live.copy(&loads, limits.max_pause - SWITCH_TIME.min(limits.max_pause / 2)) => Ok(copied?),
+            () = watch_attempt(handle, token) => Err(AdoptionError::GivenUp),
         }
-        copied?;
-    } else {
-        prepare(source).await?;
-        begin.await?;
-        let (sender, chunks) = mpsc::channel(READ_AHEAD_CHUNKS);
-        let (read, loaded) = tokio::join!(source.read(sender), loads.commit_all(chunks));
-        // Report a load error first: it closes the channel, which makes the reader fail too.
-        loaded?;
-        read?;
+    };
+    let copied = copy.await;
+    if copied.is_err() && local_state(handle).await?.is_some_and(|state| state.node == node) {
+        propose(handle, || adoption::begin(RESERVATION, node)).await?;
     }
+    copied?;
     failpoint::reached("adoption-copied");
     propose(handle, || adoption::end(token, loads.count())).await?;
     tracing::info!(loads = loads.count(), "all of the storage's data is in the log");
@@ -319,17 +298,6 @@ async fn watch_attempt(handle: &Handle, token: u64) {
             tracing::info!(progress = handle.adapter().health().detail, "adopting");
         }
         sleep(RETRY).await;
-    }
-}
-
-/// Prepares the source, with retries because the storage may still be starting.
-async fn prepare(source: &dyn ImportSource) -> Result<(), ImportError> {
-    let deadline = Instant::now() + WAIT;
-    loop {
-        match source.prepare().await {
-            Err(ImportError::Unreachable(_)) if Instant::now() < deadline => sleep(RETRY).await,
-            prepared => return prepared,
-        }
     }
 }
 

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use adapter::command::adoption::LOADING;
-use adapter::version::WITH_LIVE_ADOPTION;
 use adapter::{Relayed, Reply};
 use bytes::Bytes;
 use conf::Consistency;
@@ -43,7 +42,7 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
             return Some(error.reply());
         }
         let reason = match route {
-            Route::Source(_) if access == Access::Unsupported || !shared.has_version(WITH_LIVE_ADOPTION) => {
+            Route::Source(_) if access == Access::Unsupported => {
                 // This node may merely be behind the switch.
                 let is_current = handle.read_barrier(Consistency::Linearizable, 0).await.is_ok();
                 if is_current && gate.route(handle).await? != route {

@@ -6,7 +6,6 @@ use adapter::batch::Scope;
 use adapter::command::blocking::Wait;
 use adapter::command::text::WRONG_TYPE;
 use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
-use adapter::version::WITH_METER;
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
 use bytes::Bytes;
 use conf::Consistency;
@@ -97,9 +96,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
-        if self.caller.shared.has_version(WITH_METER) {
-            commands = commands.in_scope(Scope::new(self.caller.shared.command_limits().await));
-        }
+        let commands = commands.in_scope(Scope::new(self.caller.shared.command_limits().await));
         // A shutdown may have begun during the barrier.
         if !self.caller.shared.blocked.wind_down.admit_pop() {
             return Err(self.hold_until_closed().await);

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
-use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 
@@ -65,7 +64,7 @@ impl Publisher {
     /// The index of the client's last write that may have published something, or 0.
     fn last_logged_message(&self, Caller { shared, session, .. }: &Caller) -> u64 {
         let may_have = self.publishes_in_log || shared.config.load().listen.keyspace_events.publishes();
-        if may_have && shared.has_version(WITH_SHARED_STATE) { session.written } else { 0 }
+        if may_have { session.written } else { 0 }
     }
 }
 

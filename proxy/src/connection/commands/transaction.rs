@@ -16,7 +16,6 @@ use adapter::command::attribution::Attribution;
 use adapter::command::{once, revision, scripting};
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
-use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::watch::{revision_calls, revisions_of};
@@ -51,7 +50,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.counts.set_last(Some(found));
         match (found.parent, found.spec.name) {
             (None, "exec") => self.exec(found, args, &[]).await,
-            (None, once::ONCE) if once::runs_exec(args) && databases::has_several(&self.caller.shared) => {
+            (None, once::ONCE) if once::runs_exec(args) => {
                 let before: Vec<Bytes> = args[..3].iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
                 self.exec(found, args, &before).await
             }
@@ -130,7 +129,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let queued = std::mem::take(&mut transaction.queued);
         let mut said = self.run_tracking_commands(&queued).await.into_iter();
         for command in &queued {
-            if let Queued::Data(found) | Queued::Message(found, ..) = command {
+            if let Queued::Data(found) = command {
                 self.counts.add(*found);
             }
         }
@@ -171,13 +170,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         for command in queued {
             let reply = match command {
                 Queued::Data(_) => answered.next(),
-                // Before cluster version 5 the log counts no subscribers.
-                Queued::Message(_, channel, sharded) => answered.next().map(|reply| match reply {
-                    Reply::Integer(_) if !self.caller.shared.has_version(WITH_SHARED_STATE) => {
-                        Reply::count(self.caller.shared.pubsub.here.receivers(&channel, sharded) as u64)
-                    }
-                    other => other,
-                }),
                 Queued::Answered(reply) => Some(reply),
                 Queued::Front(found, _) if is_tracking_command(&found) => said.next(),
                 Queued::Front(found, args) => {

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use adapter::batch::CommandBuffer;
-use adapter::command::{missing_keys, revision};
+use adapter::command::missing_keys;
 use adapter::keyspace::DatabaseKey;
-use adapter::version::WITH_REVISIONS;
 use adapter::{ReadCall, Reply};
 use bytes::Bytes;
 use conf::Consistency;
@@ -15,7 +14,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Connection;
 use crate::connection::closed::Closed;
-use crate::local_commands::databases;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 use crate::session::watched_bytes;
@@ -43,11 +41,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     async fn note_revisions(&mut self, keys: &[&[u8]]) -> Result<(), Reply> {
-        // Revisions and multiple databases require the same cluster version.
-        databases::learn_version(&self.caller.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
-        if !databases::has_several(&self.caller.shared) {
-            return Err(Reply::from(revision::NO_REVISIONS));
-        }
         let (watched, database) = (&self.caller.session.watched.keys, self.caller.session.database);
         let named = keys.iter().map(|key| DatabaseKey { database, key: Bytes::copy_from_slice(key) });
         let new: BTreeSet<DatabaseKey> = named.filter(|key| !watched.contains_key(key)).collect();
@@ -81,8 +74,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// A weaker consistency level works without a majority, and then compares only the revisions.
     fn can_register(&self) -> bool {
         let shared = &self.caller.shared;
-        shared.has_version(missing_keys::VERSION)
-            && self.caller.session.watched.count <= MAX_REGISTERED
+        self.caller.session.watched.count <= MAX_REGISTERED
             && shared.handle.room() != raft::Room::Exhausted
             && (self.caller.session.consistency.is_linearizable() || shared.handle.proxies().has_majority())
     }

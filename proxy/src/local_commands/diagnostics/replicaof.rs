@@ -1,26 +1,18 @@
 //! `REPLICAOF` and `RAFT.FOLLOW`: they change the replicated state, and [`crate::follow`] acts on it.
 
-use adapter::command::follow::{self, Op, Setup, Steps, VERSION};
+use adapter::command::follow::{self, Op, Setup, Steps};
 use adapter::command::selection::Selection;
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
 use adapter::keyspace::MAX_DATABASES;
-use adapter::version::{WITH_KEY_REPLACEMENT, WITH_SOURCE_SELECTION};
 use adapter::{CommandBuffer, Reply, Stop};
 use conf::Consistency;
 use raft::ReadError;
 
 use crate::follow::password;
-use crate::local_commands::databases::learn_version;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
-const NOT_YET: Stop = Stop::text(
-    "ERR REPLICAOF needs cluster version 5 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
-);
-const NO_SELECTION_YET: Stop = Stop::text(
-    "ERR selecting keys needs cluster version 6 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
-);
 const OUT_OF_RANGE: Stop = Stop::text("ERR DB index is out of range");
 /// The leader keeps two threads and a connection for each source.
 const MAX_SOURCES: usize = 256;
@@ -82,10 +74,6 @@ pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
 
 /// `RAFT.FOLLOW REPLACE database key [unix-time-milliseconds serialized-value]`: restores or deletes a key of the copy.
 async fn replace(shared: &Shared, database: u8, key: &[u8], value: &[&[u8]]) -> Outcome<Reply> {
-    learn_version(shared, WITH_KEY_REPLACEMENT).await.map_err(|error| error.stop())?;
-    if !shared.has_version(WITH_KEY_REPLACEMENT) {
-        return Err(Stop::text("ERR replacing a key needs cluster version 7"));
-    }
     if database >= shared.config.load().limits.databases {
         return Err(OUT_OF_RANGE);
     }
@@ -105,20 +93,15 @@ async fn start(
     selection: Option<Selection>,
 ) -> Outcome<Reply> {
     let addresses = addresses(args)?;
-    learn_version(shared, VERSION).await.map_err(|error| error.stop())?;
-    if !shared.has_version(VERSION) {
-        return Err(NOT_YET);
-    }
+    // A node that is starting does not know the id of its cluster yet.
+    shared.handle.read_barrier(Consistency::Eventual, 0).await.map_err(|error| error.stop())?;
     let sealed_password = password::seal(&shared.config.load().cluster, secret)
         .ok_or(Stop::text("ERR the password cannot be encrypted"))?;
     let cluster_id = shared.handle.status().cluster_id;
     let setup = Setup { cluster_id, user: user.to_owned(), sealed_password, tls };
     let op = match selection {
-        Some(selection) if shared.has_version(WITH_SOURCE_SELECTION) => {
-            Op::StartSelected(setup, addresses.clone(), selection)
-        }
-        Some(selection) if selection != Selection::default() => return Err(NO_SELECTION_YET),
-        _ => Op::Start(setup, addresses.clone()),
+        Some(selection) => Op::StartSelected(setup, addresses.clone(), selection),
+        None => Op::Start(setup, addresses.clone()),
     };
     commit(shared, op).await?;
     tracing::info!(sources = ?addresses, "the cluster follows another server and refuses writes");
@@ -154,7 +137,6 @@ async fn take_over(shared: &Shared) -> Outcome<Reply> {
     match shared.handle.read_barrier(Consistency::Linearizable, 0).await {
         Ok(()) => {}
         Err(ReadError::NoCluster | ReadError::Joining) => return Ok(Reply::OK),
-        Err(_) if !shared.has_version(VERSION) => return Ok(Reply::OK),
         Err(error) => return Err(error.stop()),
     }
     if let Some(state) = follow::read(shared.handle.adapter()).await? {

@@ -190,10 +190,7 @@ fn is_starting(shared: &Shared) -> bool {
 
 /// Whether data that is not adopted yet keeps clients from being served.
 pub(crate) async fn is_loading(shared: &Shared) -> bool {
-    match shared.adoption.gate.route(&shared.handle).await {
-        Some(Route::Source(_)) => !shared.has_version(adapter::version::WITH_LIVE_ADOPTION),
-        route => matches!(route, Some(Route::Blocked(_))),
-    }
+    matches!(shared.adoption.gate.route(&shared.handle).await, Some(Route::Blocked(_)))
 }
 
 /// The keys of all client databases.

@@ -1,4 +1,4 @@
-//! The newer commands and options require cluster version 5.
+//! The newer commands and options, in entries before cluster version 5 and in a current cluster.
 
 use adapter::Reply;
 use adapter::batch::{Batch, CommandBuffer};
@@ -89,50 +89,21 @@ fn in_script(client: &mut Client, line: &str) -> String {
     super::text(&send(client, &[vec![b"EVAL".to_vec(), script.into(), b"0".to_vec()], words(line)].concat()))
 }
 
-/// `PREVIOUS_BIN` names the binary of release 962ff66. Without it, the current binary is capped at version 4.
 #[test]
 #[ignore = "make test-all: interoperability suite"]
-fn a_mixed_cluster_agrees_until_it_is_finalized() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
-    let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);
-    (cluster.nodes[0].speaks, cluster.nodes[0].program) = (previous.is_none().then_some(4), previous);
-    cluster.launch_all();
-    let (mut old, mut new) = (Client::connect(cluster.nodes[0].port), Client::connect(cluster.nodes[1].port));
+fn all_storages_agree_on_the_newer_commands_and_options() {
+    let cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
+    let mut client = Client::connect(cluster.nodes[1].port);
     for line in SETUP {
-        assert!(!new.ask(line).starts_with('-'), "{line}");
+        assert!(!client.ask(line).starts_with('-'), "{line}");
     }
-    let writes = || WRITES.iter().map(|(line, _)| line).chain(COMMANDS);
-    for line in writes() {
-        assert!(old.ask(line).starts_with("-ERR"), "{line}");
-        for line in [(*line).to_owned(), format!("RAFT.IF none 0 THEN {line}")] {
-            assert!(new.ask(&line).contains("the cluster version is 5 or later"), "{line}");
-        }
+    for line in WRITES.iter().map(|(line, _)| line).chain(COMMANDS) {
+        assert!(!client.ask(line).starts_with('-'), "{line}");
+        assert_eq!(in_script(&mut client, line), "ok", "{line}");
     }
-    for (line, error) in WRITES.iter().chain(READS) {
-        assert_eq!(in_script(&mut new, line), *error, "{line}");
-    }
-    for line in COMMANDS.iter().chain(&["DIGEST k", "XREAD BLOCK 5 STREAMS s 0", "WAITAOF 0 0 0"]) {
-        assert!(in_script(&mut new, line).starts_with("ERR"), "{line}");
-    }
+    client.call(&[b"FUNCTION", b"LOAD", LIBRARY]);
     let version = "EVAL redis.call('SET','version',redis.REDIS_VERSION)return(redis.REDIS_VERSION) 0";
-    new.check(&[(version, r#""7.2.0""#)]);
-    assert!(new.ask("EVAL return(server.call('SET','k','x')) 0").contains("nonexistent global variable"));
-    assert!(matches!(new.call(&[b"FUNCTION", b"LOAD", LIBRARY]), tests::differential::resp::Frame::Error(_)));
-    assert!(new.ask("ACL SETUSER app +script|show").starts_with("-ERR"));
-    cluster.settle();
-    cluster.assert_equal_digests();
-
-    cluster.stop(0);
-    (cluster.nodes[0].speaks, cluster.nodes[0].program) = (None, None);
-    cluster.launch(0);
-    tests::ask::wait_for("finalization", || !new.ask("RAFT.CLUSTER VERSION FINALIZE").starts_with('-'));
-    cluster.wait_for_newest_version();
-    for line in writes() {
-        assert!(!new.ask(line).starts_with('-'), "{line}");
-        assert_eq!(in_script(&mut new, line), "ok", "{line}");
-    }
-    new.call(&[b"FUNCTION", b"LOAD", LIBRARY]);
-    new.check(&[(version, r#""7.4.0""#), ("FCALL f 0", r#""w""#)]);
+    client.check(&[(version, r#""7.4.0""#), ("FCALL f 0", r#""w""#)]);
     cluster.settle();
     cluster.assert_equal_digests();
 }

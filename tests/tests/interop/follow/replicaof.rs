@@ -203,24 +203,17 @@ fn a_database_beyond_the_limit_stops_following_only_while_it_is_used() {
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
-fn following_needs_cluster_version_5_and_survives_a_restart() {
+fn following_survives_a_restart() {
     let stock = Stock::start(Flavor::Redis7, &[]);
     let mut source = stock.client();
-    let mut cluster = Cluster::prepare(&[Embedded], &[]);
-    cluster.nodes[0].speaks = Some(4);
-    cluster.launch_all();
+    let mut cluster = Cluster::start(&[Embedded]);
     let restart = |cluster: &mut Cluster| {
         cluster.stop(0);
         cluster.launch_all();
         Client::connect(cluster.nodes[0].port)
     };
     let mut node = Client::connect(cluster.nodes[0].port);
-    assert_has(&settled(&mut node, &format!("REPLICAOF 127.0.0.1 {}", stock.port)), &["cluster version 5"]);
     assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
-
-    cluster.nodes[0].speaks = None;
-    let mut node = restart(&mut cluster);
-    wait_for("version 5", || !node.ask("RAFT.CLUSTER VERSION FINALIZE").starts_with('-'));
     follow(&mut node, stock.port);
     await_drained(&mut source, &mut node);
     source.check(&[("INCR n", ":1")]);

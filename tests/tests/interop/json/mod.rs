@@ -181,27 +181,10 @@ fn the_deepest_document_passes_through_the_log_and_scripts() {
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
-fn json_and_eviction_wait_for_cluster_version_5() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
-    cluster.nodes[0].speaks = Some(4);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+fn documents_are_evicted() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
     let mut client = Client::connect(cluster.nodes[0].port);
-    client.check(&[("SET old v", "+OK")]);
-    for line in ["JSON.SET d $ 1", "JSON.GET d", "CONFIG SET maxmemory-policy allkeys-lru"] {
-        assert!(client.ask(line).contains("cluster version is 5"), "{line}");
-    }
-    for line in ["EVAL return(redis.call('JSON.SET','d','$',1)) 0", "RAFT.IF d 0 THEN JSON.SET d $ 1"] {
-        assert!(client.ask(line).starts_with("-ERR"), "{line}");
-    }
-    client.check(&[("EXISTS d", ":0")]);
-    cluster.stop(0);
-    cluster.nodes[0].speaks = None;
-    cluster.launch_all();
-    let mut client = Client::connect(cluster.nodes[0].port);
-    client.ask("RAFT.CLUSTER VERSION FINALIZE");
-    cluster.wait_for_newest_version();
-    client
-        .check(&[("JSON.SET d $ 1", "+OK"), ("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", "+OK")]);
-    wait_for("the eviction of old and new keys", || client.ask("DBSIZE") == ":0");
+    client.check(&[("SET k v", "+OK"), ("JSON.SET d $ 1", "+OK")]);
+    client.check(&[("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", "+OK")]);
+    wait_for("the eviction of both keys", || client.ask("DBSIZE") == ":0");
 }
