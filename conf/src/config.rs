@@ -16,8 +16,6 @@ use crate::redis_parameters::InertParameters;
 use crate::tls::Tls;
 
 /// Everything a node needs to know to start.
-///
-/// This struct and its sections gain no fields. New options are stored in [`Self::extensions`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterConfig {
     /// The paths in options such as `cluster.secret_file`, by the option's name.
@@ -109,6 +107,10 @@ pub struct Listen {
     pub redis_6_replicas: bool,
     /// Whether the console may run commands, and so read and write data.
     pub console_commands: bool,
+    /// The Unix socket for clients.
+    pub unix_socket: Option<PathBuf>,
+    /// Its permission bits.
+    pub unix_socket_mode: u32,
     /// A listener that presents itself as a Redis Sentinel.
     pub sentinel: Option<SocketAddr>,
     /// The service name that Sentinel clients ask for.
@@ -260,6 +262,8 @@ pub struct Raft {
     pub entry_cache_bytes: usize,
     /// Log growth in bytes that triggers a snapshot and a purge of the log before it.
     pub snapshot_log_bytes: u64,
+    /// The size of a Kiwi's data from which its snapshots are incremental, bytes.
+    pub incremental_snapshot_bytes: u64,
     /// Entries kept before the newest snapshot, for followers that are a little behind.
     pub keep_entries: u64,
     /// The maximum bytes of log that a leader retains for a follower that is catching up.
@@ -272,6 +276,8 @@ pub struct Raft {
     pub max_clock_drift: u32,
     /// The interval between health probes to each peer.
     pub health_interval: Duration,
+    /// How long one run of entries may compute before the node exits; zero for no limit.
+    pub apply_timeout: Duration,
     /// How often a member reads all its files to find corruption; zero for never.
     pub scrub_interval: Duration,
     /// How often the members compare all their content; zero for never.
@@ -361,6 +367,10 @@ pub struct Limits {
     pub eviction_policy: EvictionPolicy,
     /// Databases that clients can select.
     pub databases: u8,
+    /// The memory limit of one command, script or transaction, bytes.
+    pub command_memory: u64,
+    /// Its limit on work, in steps.
+    pub command_work: u64,
     /// A script's instruction budget. Library functions are charged in the same unit.
     pub script_instructions: u64,
     /// A script's memory limit, bytes.

@@ -139,7 +139,7 @@ mod tests {
             ("bounded", "the bounded level needs a bound in milliseconds"),
             ("eventual 5", "the level eventual takes no bound; only bounded does"),
             ("bounded 5 6", "'bounded 5 6' has more than a level and a bound"),
-            ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1440m"),
+            ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1d"),
         ] {
             assert_eq!(Consistency::parse(text).unwrap_err().to_string(), error);
         }

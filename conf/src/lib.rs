@@ -9,7 +9,6 @@
 //! | [`backup`] | the options of scheduled backups |
 //! | [`source`] | the options of `REPLICAOF` |
 //! | [`config`], [`defaults`] | the validated configuration and its defaults |
-//! | [`extensions`] | the values of options that have no field in a released struct |
 //! | [`options`] | every option, declared once: unit, default, range, one sentence |
 //! | [`value`], [`expected`] | parsing and formatting of values |
 //! | [`mod@load`] | the three sources in order of precedence |
@@ -35,7 +34,6 @@ mod defaults;
 pub mod error;
 pub mod eviction;
 pub mod expected;
-mod extensions;
 pub mod keyspace_events;
 pub mod lints;
 pub mod live;
@@ -63,14 +61,9 @@ pub use config::*;
 pub use consistency::Consistency;
 pub use error::ConfigError;
 pub use eviction::{EvictionOrder, EvictionPolicy};
-pub use extensions::Extensions;
 pub use keyspace_events::KeyspaceEvents;
 pub use live::Live;
 pub use load::load;
 pub use loaded::Loaded;
 pub use output_limits::{OutputLimit, OutputLimits};
 pub use tls::{CertificateUser, ClientAuth, Tls, TlsMode, TlsVersion};
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::lints as slips;

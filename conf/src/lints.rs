@@ -109,7 +109,7 @@ mod tests {
         for option in durations {
             let mut loaded = load("");
             let bare = loaded.set(option, "1000", Origin::Command);
-            // No older configuration has these options, so they can require a unit.
+            // These options require a unit.
             if option.name().starts_with("backup.") {
                 assert!(bare.unwrap_err().to_string().contains("a duration with a unit"));
                 continue;

@@ -129,18 +129,10 @@ pub fn write_duration(value: Duration) -> String {
     let ms = value.as_millis() as u64;
     match ms {
         0 => "0s".to_owned(),
+        ms if ms.is_multiple_of(86_400_000) => format!("{}d", ms / 86_400_000),
         ms if ms.is_multiple_of(60_000) => format!("{}m", ms / 60_000),
         ms if ms.is_multiple_of(1000) => format!("{}s", ms / 1000),
         ms => format!("{ms}ms"),
-    }
-}
-
-/// Like `write_duration`, but uses days where possible. Not for options of earlier releases, which cannot read days
-/// after a rollback.
-pub(crate) fn write_days(value: Duration) -> String {
-    match value.as_millis() as u64 {
-        ms if ms > 0 && ms.is_multiple_of(86_400_000) => format!("{}d", ms / 86_400_000),
-        _ => write_duration(value),
     }
 }
 
@@ -243,7 +235,7 @@ mod tests {
         for value in [0, 1, 1023, 1024, 1536, 1 << 20, 512 << 20, 3 << 30] {
             assert_eq!(size(&write_size(value), 0..=u64::MAX).unwrap(), value);
         }
-        for ms in [0, 1, 200, 1000, 1500, 60_000, 90_000] {
+        for ms in [0, 1, 200, 1000, 1500, 60_000, 90_000, 86_400_000] {
             let value = Duration::from_millis(ms);
             assert_eq!(duration(&write_duration(value), Duration::ZERO..=Duration::MAX).unwrap(), value);
         }

@@ -64,7 +64,3 @@ pub use config::{reload, sources};
 pub use pubsub::storage_events;
 pub use resources::descriptors;
 pub use server::Server;
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::local_commands as front;

@@ -270,10 +270,6 @@ pub fn by_name(name: &str) -> Option<&'static Parameter> {
     PARAMETERS.iter().find(|parameter| parameter.is_named(name))
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::InertParameters as Remembered;
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {

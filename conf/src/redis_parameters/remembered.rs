@@ -5,14 +5,11 @@ use std::fmt;
 
 use super::{Parameter, by_name};
 use crate::expected::Expected;
-use crate::extensions::Extensions;
 
 /// The non-default values of Redis parameters that have no effect, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InertParameters {
-    pub(crate) values: BTreeMap<&'static str, String>,
-    /// Unrelated to the parameters; [`crate::extensions`] explains why it is here.
-    pub(crate) extensions: Extensions,
+    values: BTreeMap<&'static str, String>,
 }
 
 impl InertParameters {
@@ -38,10 +35,6 @@ impl InertParameters {
                 return Err(format!("Redis parameters in the format name=value; {item:?} is not one").into());
             };
             let name = name.trim();
-            // This maps to `limits.eviction_policy`, but files written by older releases may list it as `noeviction`.
-            if name.eq_ignore_ascii_case("maxmemory-policy") && value.eq_ignore_ascii_case("noeviction") {
-                continue;
-            }
             let parameter = by_name(name)
                 .ok_or_else(|| Expected::from(format!("Redis parameters; {name} is not one")))?;
             let value = value.replace("%2C", ",").replace("%25", "%");
@@ -85,10 +78,6 @@ mod tests {
         assert_eq!(remembered.value(hz), "20");
         remembered.set(hz, "10".to_owned());
         assert!(!remembered.to_string().contains("hz"));
-        assert_eq!(
-            InertParameters::parse("maxmemory-policy=noeviction").unwrap(),
-            InertParameters::default()
-        );
         for bad in ["hz", "hz=x", "colour=red", "maxmemory-policy=allkeys-lru", "daemonize=yes"] {
             assert!(InertParameters::parse(bad).is_err(), "{bad}");
         }

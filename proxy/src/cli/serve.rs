@@ -173,7 +173,7 @@ fn install_observers(audit: &Audit) {
 fn bind(loaded: &Loaded) -> Result<Listeners, ConfigError> {
     let listen = &loaded.config.listen;
     let raft = loaded.config.cluster.enabled.then_some(listen.raft);
-    let options = loaded.config.extensions();
+    let options = &loaded.config.listen;
     let bind_unix = |path| {
         unix::bind(path, options.unix_socket_mode).map_err(|error| {
             loaded.error("listen.unix_socket", format!("cannot listen on {}: {error}", path.display()))

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use raft::status::{MemberStatus, NodeStatus};
+use serde::de::DeserializeOwned;
 use tabled::Tabled;
 
 use super::client::{Client, Login};
@@ -55,22 +56,17 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
 
 /// The status of all members, as seen from one of them.
 pub(super) fn ask(address: &str, login: &Login, patience: Duration) -> Result<Vec<MemberStatus>, Failure> {
-    let mut client = Client::connect(address, login, patience)?;
-    let text = client.text(&["RAFT.STATUS"])?;
-    serde_json::from_str(&text)
-        .map_err(Failure::because(format!("{address} returned a status in an unexpected format")))
+    parse(address, &Client::connect(address, login, patience)?.text(&["RAFT.STATUS"])?)
 }
 
 /// Like [`ask`], with the conditions.
 pub(super) fn ask_verdict(address: &str, login: &Login, patience: Duration) -> Result<Verdict, Failure> {
-    match Client::connect(address, login, patience)?.text(&["RAFT.STATUS", "CONDITIONS"]) {
-        // Release 0.2.0 lacks the option.
-        Err(Failure::Failed(error)) if error.starts_with("ERR wrong number") => {
-            ask(address, login, patience).map(Verdict::of_members)
-        }
-        text => serde_json::from_str(&text?)
-            .map_err(Failure::because(format!("{address} returned a status in an unexpected format"))),
-    }
+    parse(address, &Client::connect(address, login, patience)?.text(&["RAFT.STATUS", "CONDITIONS"])?)
+}
+
+fn parse<T: DeserializeOwned>(address: &str, json: &str) -> Result<T, Failure> {
+    serde_json::from_str(json)
+        .map_err(Failure::because(format!("{address} returned a status in an unexpected format")))
 }
 
 fn row(member: &MemberStatus, last: u64, content: Option<&Content>) -> Row {

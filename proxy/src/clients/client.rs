@@ -160,12 +160,6 @@ impl Client {
         }
     }
 
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub fn wish(&self) -> Directive {
-        self.directive()
-    }
-
     /// Asks the connection to drain or close.
     pub fn ask(&self, directive: Directive) {
         self.directive.fetch_max(directive as u8, Ordering::AcqRel);

@@ -24,7 +24,3 @@ pub use client::{Client, ClientInfo, Directive, TrackingInfo};
 pub use memory::ClientMemory;
 pub use registry::Clients;
 pub use usage::{LARGE, MemoryUsage, Usage};
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{ClientInfo as Shown, Directive as Wish, MemoryUsage as Holdings, TrackingInfo as Tracks};

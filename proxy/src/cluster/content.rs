@@ -28,7 +28,7 @@ impl Content {
         }
     }
 
-    /// Of those members that have answered a status request, and are of this release or a later one.
+    /// Of those members that have answered a status request.
     pub(crate) async fn of_members(handle: &Handle, members: &[MemberStatus]) -> BTreeMap<NodeId, Self> {
         ask_reachable(handle, members, Topic::Content, Self::of(handle).await).await
     }

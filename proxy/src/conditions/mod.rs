@@ -47,19 +47,13 @@ impl fmt::Display for Condition {
 pub(crate) struct Verdict {
     pub(crate) members: Vec<MemberStatus>,
     pub(crate) conditions: Vec<Condition>,
-    #[serde(default)]
     pub(crate) contents: BTreeMap<u64, Content>,
 }
 
 impl Verdict {
-    /// All that is known of a server that reports no conditions.
-    pub(crate) fn of_members(members: Vec<MemberStatus>) -> Self {
-        Self { conditions: members::conditions(&members), members, contents: BTreeMap::new() }
-    }
-
     /// The most severe conditions come first.
     pub(crate) async fn new(shared: &Shared, members: Vec<MemberStatus>) -> Self {
-        let Self { members, mut conditions, contents } = Self::of_members(members);
+        let mut conditions = members::conditions(&members);
         let answers = |id| members.iter().any(|member| member.id == id && member.node.is_some());
         for member in shared.handle.health_view().members {
             if !answers(member.id) {
@@ -77,7 +71,7 @@ impl Verdict {
             conditions.extend(causes.iter().map(|cause| kind::REPLICA_REFUSED.on(id, cause)));
         }
         conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));
-        Self { members, conditions, contents }
+        Self { members, conditions, contents: BTreeMap::new() }
     }
 
     pub(crate) async fn with_contents(shared: &Shared, members: Vec<MemberStatus>) -> Self {

@@ -105,7 +105,3 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.socket.put(&self.caller, reply)
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use crate::session::Session;

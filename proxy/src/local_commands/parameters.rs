@@ -67,20 +67,13 @@ const ALIASES: &[Alias] = &[
     Alias {
         name: "unixsocket",
         option: "listen.unix_socket",
-        get: |c| {
-            c.extensions().unix_socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
-        },
+        get: |c| c.listen.unix_socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default(),
         read: |_| Err(IMMUTABLE.into()),
     },
     Alias {
         name: "unixsocketperm",
         option: "listen.unix_socket_mode",
-        get: |c| {
-            format!(
-                "{:o}",
-                c.extensions().unix_socket.as_ref().map_or(0, |_| c.extensions().unix_socket_mode)
-            )
-        },
+        get: |c| format!("{:o}", c.listen.unix_socket.as_ref().map_or(0, |_| c.listen.unix_socket_mode)),
         read: |_| Err(IMMUTABLE.into()),
     },
     Alias {

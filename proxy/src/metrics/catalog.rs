@@ -35,8 +35,8 @@ pub enum Scope {
     Every,
     /// On the nodes of a cluster.
     Cluster,
-    /// On nodes whose storage is [external](adapter::Location::External). The name is that of earlier releases.
-    Kiwi,
+    /// On nodes whose storage is [external](adapter::Location::External).
+    External,
 }
 
 /// Buckets for request latency, from 50 µs to 10 s.
@@ -62,7 +62,7 @@ const fn cluster(name: &'static str, kind: Kind, help: &'static str) -> Metric {
 }
 
 const fn external(name: &'static str, kind: Kind, help: &'static str) -> Metric {
-    Metric { scope: Scope::Kiwi, ..every(name, kind, help) }
+    Metric { scope: Scope::External, ..every(name, kind, help) }
 }
 
 impl Metric {
@@ -166,9 +166,6 @@ pub static CATALOG: &[Metric] = &[
     external("raft_proxy_storage_cache_bytes_limit", Gauge, "storage.cache_size."),
     external("raft_proxy_storage_index_bytes", Gauge, "The size on disk of the local index."),
     external("raft_proxy_storage_archive_bytes", Gauge, "The size on disk of the values that are archived for incremental snapshots."),
-    external("raft_proxy_storage_waiting_changes", Gauge, "Alias of raft_proxy_storage_pending_changes."),
-    external("raft_proxy_storage_waiting_changes_limit", Gauge, "Alias of raft_proxy_storage_pending_changes_limit."),
-    external("raft_proxy_storage_waves_total", Counter, "Alias of raft_proxy_storage_flushes_total."),
     every("raft_proxy_expired_keys_total", Counter, "Keys removed because they expired."),
     every("raft_proxy_evicted_keys_total", Counter, "Keys that were evicted to keep the data within its limit."),
     every("raft_proxy_eviction_tracked_keys", Gauge, "Keys whose use is remembered for an LRU or LFU policy."),
@@ -253,7 +250,7 @@ pub fn table() -> String {
         let place = match metric.scope {
             Scope::Every => "every node",
             Scope::Cluster => "in a cluster",
-            Scope::Kiwi => "with a storage server",
+            Scope::External => "with a storage server",
         };
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         let row =

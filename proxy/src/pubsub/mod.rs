@@ -128,7 +128,3 @@ impl Receivers {
         count
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::PeerSequences as Heard;

@@ -153,9 +153,3 @@ fn one_line(text: &str) -> Cow<'_, str> {
     }
     Cow::Owned(text.replace(['\r', '\n'], " "))
 }
-
-/// [`Reply::size`], under its path in release a43e7de.
-#[doc(hidden)]
-pub fn size(reply: &Reply) -> usize {
-    reply.size()
-}

@@ -228,12 +228,6 @@ impl RequestParser {
         self.buffer.len() - self.at
     }
 
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub fn buffered(&self) -> usize {
-        self.unparsed()
-    }
-
     /// Whether [`Self::parse`] can make no progress without more input. Only then may a caller wait for input.
     pub fn needs_input(&self) -> bool {
         self.buffer.len() == self.incomplete

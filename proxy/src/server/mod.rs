@@ -228,7 +228,3 @@ impl Server {
         });
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::socket::KEEPALIVE;

@@ -146,12 +146,6 @@ impl Session {
         !self.authenticated && !users.is_open(config)
     }
 
-    /// The check of release a43e7de, which knew only `listen.password`.
-    #[doc(hidden)]
-    pub fn must_authenticate(&self, config: &ClusterConfig) -> bool {
-        !self.authenticated && !config.listen.password.is_empty()
-    }
-
     /// Whether the client's consistency level lets this node serve reads without the leader.
     pub fn reads_here(&self) -> bool {
         !self.consistency.is_linearizable()

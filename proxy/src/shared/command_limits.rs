@@ -34,6 +34,6 @@ impl Shared {
         let config = self.config.load();
         // The other half covers the age of the measurement, and the source of a copy on Kiwi.
         let ceiling = known.total.load(Relaxed).saturating_add(headroom / 2);
-        Usage::new(config.extensions().command_memory, config.extensions().command_work, ceiling)
+        Usage::new(config.limits.command_memory, config.limits.command_work, ceiling)
     }
 }

@@ -48,8 +48,8 @@ pub(super) fn respond_to_proxies(shared: &Shared) {
 /// Limits reads and read-only scripts, and observes the commands that scripts call.
 pub(super) fn observe_scripts(shared: &Shared) {
     let config = shared.config.load();
-    let (limits, extensions) = (&config.limits, config.extensions());
-    meter::limit_reads(extensions.command_memory, extensions.command_work);
+    let limits = &config.limits;
+    meter::limit_reads(limits.command_memory, limits.command_work);
     scripting::limit_reads(limits.script_instructions, limits.script_memory as u64);
     scripting::calls::observe(Arc::new(ScriptCalls {
         stats: Arc::clone(&shared.stats),

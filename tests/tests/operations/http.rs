@@ -319,7 +319,7 @@ fn check_catalog(engine: Engine) {
     let scrapes = [leader, away].map(|index| Scrape::of(cluster.http(index)));
     let found = |name: &str| scrapes.iter().find_map(|scrape| scrape.types.get(name));
     for metric in CATALOG {
-        if metric.scope == Scope::Kiwi && !engine.is_kiwi() {
+        if metric.scope == Scope::External && !engine.is_kiwi() {
             continue;
         }
         // This test has no snapshot failure, rejected connection, TLS or audit log.
