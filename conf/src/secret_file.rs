@@ -1,23 +1,21 @@
 //! Secrets in files of their own, as Docker, Kubernetes and systemd provide them.
 
-use std::io::Read;
 use std::path::Path;
 
 use crate::error::ConfigError;
 use crate::loaded::Loaded;
-use crate::options;
+use crate::{options, text_file};
 
 const MAX_BYTES: usize = 4096;
 
 /// Returns the file's only line, without a byte order mark and line ends. An error never quotes the content.
 pub fn read(path: &Path) -> Result<String, String> {
-    let text =
-        std::fs::File::open(path).and_then(|file| std::io::read_to_string(file.take(MAX_BYTES as u64 + 1)));
+    let text = text_file::read_to_string(path, MAX_BYTES as u64);
     let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-    let line = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let line = text.trim_end_matches(['\r', '\n']);
     // An empty file must not turn authentication off.
-    if line.is_empty() || line.contains(['\r', '\n', '\0']) || text.len() > MAX_BYTES {
-        return Err(format!("{} must hold one line of UTF-8, of at most {MAX_BYTES} bytes", path.display()));
+    if line.is_empty() || line.contains(['\r', '\n', '\0']) {
+        return Err(format!("{} must hold one line of text", path.display()));
     }
     Ok(line.to_owned())
 }

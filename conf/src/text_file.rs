@@ -1,4 +1,4 @@
-//! Reads the text files that operators write: configurations, ACL files and PEM files.
+//! Reads the text files that operators write: configurations, secrets, ACL files and PEM files.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -10,6 +10,7 @@ use crate::value::write_size;
 pub const BOM: &str = "\u{feff}";
 
 /// The content of a file of at most `limit` bytes, without a byte order mark. UTF-16 is converted to UTF-8.
+/// Anything else is returned as it is, because the names and patterns in an ACL file are bytes.
 pub fn read(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
@@ -17,12 +18,8 @@ pub fn read(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
         let reason = format!("the file is larger than {}; is it the right file?", write_size(limit));
         return Err(io::Error::new(ErrorKind::FileTooLarge, reason));
     }
-    match &bytes[..] {
-        [0xef, 0xbb, 0xbf, rest @ ..] => Ok(rest.to_vec()),
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
-        _ => Ok(bytes),
-    }
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    Ok(if is_malformed { bytes } else { text.into_owned().into_bytes() })
 }
 
 /// Like `read`, for a file that must be valid Unicode.
@@ -34,17 +31,26 @@ pub fn read_to_string(path: &Path, limit: u64) -> io::Result<String> {
     })
 }
 
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    text.ok().filter(|_| rest.is_empty()).map(String::into_bytes).ok_or_else(|| {
-        io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-16; save it as UTF-8")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unicode_becomes_utf8_and_other_bytes_stay() -> io::Result<()> {
+        let (file, text) = (tempfile::NamedTempFile::new()?, "Müller 🥝\r\n");
+        let marked = format!("{BOM}{text}");
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for saved in [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            std::fs::write(&file, saved)?;
+            assert_eq!(read_to_string(file.path(), 100)?, text);
+        }
+        for malformed in [&b"M\xfcller"[..], b"\xff\xfeM"] {
+            std::fs::write(&file, malformed)?;
+            assert_eq!(read(file.path(), 100)?, malformed);
+            assert!(read_to_string(file.path(), 100).is_err());
+        }
+        Ok(())
+    }
 
     #[test]
     fn file_sizes_around_the_limit() -> io::Result<()> {

@@ -43,7 +43,7 @@ pub(super) struct HttpRequest {
 impl HttpRequest {
     pub(super) async fn read(peer: Peer, request: Request<Incoming>) -> Result<Self, Failure> {
         let (head, body) = request.into_parts();
-        let arguments = arguments(head.uri.query().unwrap_or_default())?;
+        let arguments = arguments(head.uri.query().unwrap_or_default());
         let body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
         let body =
             body.map_err(|_| Failure::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"))?;
@@ -146,31 +146,8 @@ impl HttpRequest {
     }
 }
 
-fn arguments(query: &str) -> Result<Vec<(String, String)>, Failure> {
-    let pieces = query.split('&').filter(|piece| !piece.is_empty());
-    let pairs = pieces.map(|piece| piece.split_once('=').unwrap_or((piece, "")));
-    pairs.map(|(name, value)| Ok((decoded(name)?, decoded(value)?))).collect()
-}
-
-/// Undoes percent-encoding.
-fn decoded(text: &str) -> Result<String, Failure> {
-    let wrong = || Failure::bad(format!("{text:?} is not percent-encoded UTF-8"));
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, tail @ ..] = rest {
-        rest = tail;
-        match first {
-            b'+' => bytes.push(b' '),
-            b'%' => {
-                let (hex, tail) = rest.split_at_checked(2).ok_or_else(wrong)?;
-                let hex = std::str::from_utf8(hex).ok().filter(|hex| !hex.starts_with('+'));
-                bytes.push(hex.and_then(|hex| u8::from_str_radix(hex, 16).ok()).ok_or_else(wrong)?);
-                rest = tail;
-            }
-            other => bytes.push(*other),
-        }
-    }
-    String::from_utf8(bytes).map_err(|_| wrong())
+fn arguments(query: &str) -> Vec<(String, String)> {
+    form_urlencoded::parse(query.as_bytes()).into_owned().collect()
 }
 
 #[cfg(test)]
@@ -180,12 +157,9 @@ mod tests {
 
     #[test]
     fn arguments_are_split_and_decoded() {
-        let found = arguments("verbose&timeout=5s&exclude=a%20b&&x=+%2B").unwrap();
+        let found = arguments("verbose&timeout=5s&exclude=a%20b&&x=+%2B");
         let expected = [("verbose", ""), ("timeout", "5s"), ("exclude", "a b"), ("x", " +")];
         assert_eq!(found, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        for bad in ["a=%", "a=%2", "a=%zz", "a=%+1", "a=%ff"] {
-            assert!(arguments(bad).is_err(), "{bad}");
-        }
     }
 
     #[tokio::test]

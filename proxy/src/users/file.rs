@@ -7,7 +7,7 @@ use std::path::Path;
 use adapter::Stop;
 use adapter::acl::{self, User};
 use bytes::Bytes;
-use conf::text_file::{self, BOM};
+use conf::text_file;
 
 use crate::telemetry::redacted;
 
@@ -37,7 +37,7 @@ fn parse(path: &Path, text: &[u8]) -> Result<BTreeMap<Bytes, User>, FileError> {
     let lines =
         text.split(|byte| *byte == b'\n').flat_map(|line| line.trim_ascii_end().split(|byte| *byte == b'\r'));
     for (index, line) in lines.enumerate() {
-        let reason = match user_of(line.strip_prefix(BOM.as_bytes()).unwrap_or(line)) {
+        let reason = match user_of(line) {
             Ok(None) => continue,
             Ok(Some(user)) => match users.insert(user.name.clone(), user) {
                 Some(earlier) => format!("Duplicate user '{}' found", earlier.name.escape_ascii()),

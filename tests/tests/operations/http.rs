@@ -149,7 +149,7 @@ fn invalid_requests_get_descriptive_errors() {
             "/readyz has no argument \\\"verbos\\\"; it has verbose, timeout, exclude",
         ),
         ("GET", "/livez?timeout=1s", 400, "/livez has no argument"),
-        ("GET", "/metrics?x=%zz", 400, "not percent-encoded"),
+        ("GET", "/readyz?verbose=%zz", 400, "verbose must be true or false"),
         ("GET", "/cluster/status?x", 400, "it has none"),
     ] {
         let answer = http::call(address, method, path, &[], "");
