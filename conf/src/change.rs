@@ -1,7 +1,7 @@
 //! Applies a new configuration at run time. Live options take effect; the others require a restart.
 
 use crate::config::ClusterConfig;
-use crate::options::{ConfigOption, OPTIONS};
+use crate::options::{self, ConfigOption};
 
 /// The differences between two configurations.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct Changes {
 /// Copies the options that can change at run time from `wanted` to `config`.
 pub fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes {
     let mut changes = Changes::default();
-    for option in OPTIONS {
+    for option in options::all() {
         let text = (option.get)(wanted);
         if text == (option.get)(config) {
             continue;

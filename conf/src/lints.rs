@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::error::ConfigError;
 use crate::loaded::Loaded;
-use crate::options::{ConfigOption, OPTIONS};
+use crate::options::{self, ConfigOption};
 use crate::origin::Origin;
 use crate::text_file::BOM;
 use crate::value::write_duration;
@@ -33,7 +33,7 @@ pub fn objections(loaded: &Loaded) -> Vec<ConfigError> {
         };
         Some(loaded.error(&option.name(), reason))
     };
-    let secrets = OPTIONS.iter().filter(|option| option.secret).filter_map(objection);
+    let secrets = options::all().filter(|option| option.secret).filter_map(objection);
     loaded.objections.iter().cloned().chain(secrets).collect()
 }
 
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn every_duration_without_a_unit_is_reported() {
-        let durations: Vec<_> = OPTIONS.iter().filter(|option| option.unit == "duration").collect();
+        let durations: Vec<_> = options::all().filter(|option| option.unit == "duration").collect();
         assert!(durations.len() > 10);
         for option in durations {
             let mut loaded = load("");

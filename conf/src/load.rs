@@ -8,7 +8,7 @@ use toml::de::{DeTable, DeValue};
 pub use crate::error::ConfigError;
 use crate::expected::Expected;
 pub use crate::loaded::Loaded;
-use crate::options::{self, ConfigOption, Form, OPTIONS, SECTIONS};
+use crate::options::{self, ConfigOption, Form, SECTIONS};
 pub use crate::origin::Origin;
 use crate::suggestion::unknown;
 use crate::{check, lints, plugin, syntax};
@@ -27,7 +27,7 @@ pub fn load(
     if let Some((path, text)) = file {
         read_file(&mut loaded, path, &syntax::quote_values(text))?;
     }
-    for option in OPTIONS {
+    for option in options::all() {
         let name = option.variable();
         match variable(&name) {
             // A template that expands an unset variable must not turn authentication off.
@@ -39,7 +39,7 @@ pub fn load(
             None => {}
         }
     }
-    for option in OPTIONS {
+    for option in options::all() {
         let name = option.name();
         if let Some((_, text)) = flags.iter().find(|(flag, _)| *flag == name) {
             loaded.set(option, text, Origin::Flag(option.flag()))?;
@@ -62,10 +62,10 @@ fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigE
     for (section, value) in document.get_ref() {
         let origin = at(section.span().start);
         let name: &str = section.get_ref();
-        if !SECTIONS.iter().any(|(known, _)| *known == name) {
+        if !SECTIONS.iter().any(|known| known.name == name) {
             return Err(ConfigError::at(
                 &origin,
-                unknown("section", name, SECTIONS.iter().map(|(known, _)| *known)),
+                unknown("section", name, SECTIONS.iter().map(|known| known.name)),
             ));
         }
         let DeValue::Table(keys) = value.get_ref() else {
@@ -82,7 +82,7 @@ fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigE
                 continue;
             }
             let Some(option) = options::find(name, key.get_ref()) else {
-                let known = OPTIONS.iter().filter(|option| option.section == name).map(|option| option.key);
+                let known = options::all().filter(|option| option.section == name).map(|option| option.key);
                 return Err(ConfigError::at(
                     &origin,
                     format!("{name}.{}: {}", key.get_ref(), unknown("key", key.get_ref(), known)),

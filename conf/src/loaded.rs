@@ -9,7 +9,7 @@ use crate::config::ClusterConfig;
 use crate::error::ConfigError;
 use crate::expected::Expected;
 use crate::lints;
-use crate::options::{ConfigOption, OPTIONS, by_name};
+use crate::options::{self, ConfigOption, by_name};
 use crate::origin::Origin;
 
 /// A checked configuration with the origin of each value.
@@ -80,7 +80,7 @@ impl Loaded {
 
     /// The options changed at run time that a restart would lose.
     pub fn changed(&self) -> Vec<&'static ConfigOption> {
-        OPTIONS.iter().filter(|option| *self.origin(&option.name()) == Origin::Command).collect()
+        options::all().filter(|option| *self.origin(&option.name()) == Origin::Command).collect()
     }
 
     /// Records that the run-time changes have been saved to `file`.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::options::{ConfigOption, Form, OPTIONS, SECTIONS};
+use crate::options::{ConfigOption, Form, SECTIONS, Section};
 
 /// The maximum width of a comment line.
 const WIDTH: usize = 100;
@@ -13,10 +13,10 @@ pub fn reference() -> String {
         "# Every option of cluster.conf with its default. A flag overrides an environment variable, \
          which\n# overrides this file.\n",
     );
-    for (section, about) in SECTIONS {
+    for Section { name, summary, options } in SECTIONS {
         // Writing to a String cannot fail.
-        let _ = write!(page, "\n# {about}\n[{section}]\n");
-        for option in OPTIONS.iter().filter(|option| option.section == *section) {
+        let _ = write!(page, "\n# {summary}\n[{name}]\n");
+        for option in *options {
             describe(&mut page, option);
         }
     }
@@ -76,11 +76,12 @@ mod tests {
 
     #[test]
     fn every_option_parses_its_default_and_has_a_known_section() {
-        for option in OPTIONS {
+        for option in crate::options::all() {
             let mut config = ClusterConfig::default();
             (option.set)(&mut config, &option.default()).unwrap();
             assert_eq!(config, ClusterConfig::default(), "{}", option.name());
-            assert!(SECTIONS.iter().any(|(section, _)| *section == option.section));
+            assert!(SECTIONS.iter().any(|section| section.name == option.section
+                && section.options.iter().any(|own| std::ptr::eq(own, option))));
         }
     }
 }

@@ -60,7 +60,7 @@ fn toml(option: &ConfigOption, text: &str) -> Value {
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
-    use crate::options::{OPTIONS, by_name};
+    use crate::options::{self, by_name};
 
     fn options(names: &[&str]) -> Vec<&'static ConfigOption> {
         names.iter().map(|name| by_name(name).unwrap()).collect()
@@ -88,7 +88,7 @@ mod tests {
         let mut config = ClusterConfig::default();
         config.cluster.enabled = false;
         config.cluster.secret = "with \"quotes\" and \\".replace(' ', "_");
-        let all: Vec<&ConfigOption> = OPTIONS.iter().collect();
+        let all: Vec<&ConfigOption> = options::all().collect();
         let text = rewrite("", &config, &all).unwrap();
         let read = crate::load(Some((std::path::Path::new("c"), &text)), |_| None, &[]).unwrap();
         assert_eq!(read.config, config);

@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn every_secret_has_a_file_option_and_is_known_to_the_helm_chart() {
         let names: Vec<String> =
-            options::OPTIONS.iter().filter(|option| option.secret).map(|option| option.name()).collect();
+            options::all().filter(|option| option.secret).map(|option| option.name()).collect();
         assert!(names.iter().all(|name| options::by_name(&format!("{name}_file")).is_some()));
         assert_eq!(
             include_str!("../../packaging/helm/kiwi-raft/secret-options.txt"),

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use toml::de::{DeTable, Error};
 
-use crate::options::OPTIONS;
+use crate::options;
 use crate::value;
 
 /// Adds quotes around bare booleans, sizes and durations. Valid TOML and line numbers are unchanged.
 pub(crate) fn quote_values(text: &str) -> Cow<'_, str> {
     let mut text = Cow::Borrowed(text);
-    for _ in OPTIONS {
+    for _ in options::all() {
         let Some(value) = DeTable::parse(&text).err().and_then(|error| bare_value(&text, &error)) else {
             break;
         };

@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn option_values_around_both_ends_of_their_documented_range() {
         let mut checked = 0;
-        for option in crate::options::OPTIONS {
+        for option in crate::options::all() {
             let (units, suffix) = match option.unit {
                 "duration" => (DURATIONS, "ms"),
                 "size" | "number" | "percent" => (SIZES, ""),

@@ -1,7 +1,7 @@
 //! Rejects unknown `RAFT_PROXY_` environment variables, so that a misspelt one is not silently ignored.
 
 use crate::error::ConfigError;
-use crate::options::OPTIONS;
+use crate::options;
 use crate::origin::Origin;
 use crate::suggestion::unknown;
 
@@ -20,7 +20,7 @@ const OTHERS: [&str; 8] = [
 
 /// Rejects any unknown `RAFT_PROXY_` variable among `names`.
 pub fn check(names: impl IntoIterator<Item = String>) -> Result<(), ConfigError> {
-    let options: Vec<String> = OPTIONS.iter().map(|option| option.variable()).collect();
+    let options: Vec<String> = options::all().map(|option| option.variable()).collect();
     let mut strange: Vec<String> = names
         .into_iter()
         .filter(|name| name.starts_with(PREFIX) && !is_of_a_service(name))
@@ -70,9 +70,9 @@ mod tests {
 
     #[test]
     fn option_and_service_variables_are_accepted() {
-        let all = OPTIONS.iter().map(|option| option.variable());
+        let all = options::all().map(|option| option.variable());
         assert_eq!(check(all), Ok(()));
-        assert!(OPTIONS.iter().all(|option| !is_of_a_service(&option.variable())));
+        assert!(options::all().all(|option| !is_of_a_service(&option.variable())));
         let services = [
             "RAFT_PROXY_CONFIG",
             "RAFT_PROXY_SERVICE_HOST",

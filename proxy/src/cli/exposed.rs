@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use conf::options::OPTIONS;
+use conf::options;
 use conf::origin::Origin;
 use conf::{Loaded, TlsMode};
 
@@ -22,7 +22,7 @@ pub(super) fn is_open(path: &Path) -> bool {
 /// Returns a warning for each exposed secret in a configuration.
 pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
     let (mut found, mut files) = (Vec::new(), BTreeSet::new());
-    for option in OPTIONS.iter().filter(|option| option.secret) {
+    for option in options::all().filter(|option| option.secret) {
         match loaded.origin(&option.name()) {
             Origin::Flag(flag) => found.push(argument(&format!("--{flag}"), &option.variable())),
             Origin::File(path, _) if is_open(path) && files.insert(path) => {

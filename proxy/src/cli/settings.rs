@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Command};
-use conf::options::{ConfigOption, OPTIONS};
+use conf::options::{self, ConfigOption};
 use conf::origin::Origin;
 use conf::{ClusterConfig, Loaded};
 
@@ -23,7 +23,7 @@ pub(super) fn add(command: Command) -> Command {
                 .value_name("FILE")
                 .help("The cluster.conf to read"),
         );
-    OPTIONS.iter().fold(command, |command, option| {
+    options::all().fold(command, |command, option| {
         let default = option.default();
         let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
         command.arg(
@@ -41,7 +41,7 @@ pub(super) fn add(command: Command) -> Command {
 pub(super) fn sources(args: &ArgMatches) -> Sources {
     let value = |name: &str| args.get_one::<String>(name).cloned();
     let flag = |option: &ConfigOption| value(&option.name()).map(|text| (option.name(), text));
-    Sources { file: value("config").map(PathBuf::from), flags: OPTIONS.iter().filter_map(flag).collect() }
+    Sources { file: value("config").map(PathBuf::from), flags: options::all().filter_map(flag).collect() }
 }
 
 /// Loads and validates the configuration from flags, environment and file.

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use conf::options::{ConfigOption, OPTIONS};
+use conf::options::{self, ConfigOption};
 use conf::origin::Origin;
 use conf::{ConfigError, Loaded};
 
@@ -45,7 +45,7 @@ impl Sources {
         let text = self.file.as_deref().map(read).transpose()?;
         let file = self.file.as_deref().zip(text.as_deref());
         let mut loaded = conf::load(file, |name| std::env::var(name).ok(), &self.flags)?;
-        for name in OPTIONS.iter().map(ConfigOption::variable) {
+        for name in options::all().map(ConfigOption::variable) {
             if let Err(std::env::VarError::NotUnicode(_)) = std::env::var(&name) {
                 loaded.object(&Origin::Variable(name), "is not UTF-8, so it cannot be used");
             }

@@ -1,6 +1,6 @@
 //! `/config` and `/log-level`.
 
-use conf::options::{OPTIONS, SECTIONS, by_name};
+use conf::options::{SECTIONS, by_name};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -35,10 +35,12 @@ pub(super) fn set_log_level(shared: &Shared, call: &HttpRequest) -> Result<HttpR
 /// `/config`: an object for each section of `cluster.conf`, with every option as it would be written there.
 pub(super) fn config(state: &State) -> Result<HttpResponse, Failure> {
     let (mut sections, config) = (Map::new(), state.config.load());
-    for (section, _) in SECTIONS {
-        let options = OPTIONS.iter().filter(|option| option.section == *section);
-        let values = options.map(|option| (option.key.to_owned(), Value::String(option.shown(&config))));
-        sections.insert((*section).to_owned(), Value::Object(values.collect()));
+    for section in SECTIONS {
+        let values = section
+            .options
+            .iter()
+            .map(|option| (option.key.to_owned(), Value::String(option.shown(&config))));
+        sections.insert(section.name.to_owned(), Value::Object(values.collect()));
     }
     HttpResponse::json(&sections)
 }

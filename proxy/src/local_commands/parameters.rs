@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use conf::options::{self, OPTIONS};
+use conf::options;
 use conf::redis_parameters::{self, IMMUTABLE, PARAMETERS, PROTECTED, Parameter, Reason, memory, one_of};
 use conf::value::{write_memory, write_numbers};
 use conf::{
@@ -275,7 +275,7 @@ pub(super) fn all(config: &ClusterConfig) -> Vec<(Cow<'static, str>, String)> {
     let mut all: Vec<(Cow<'static, str>, String)> = parameters
         .map(|(name, parameter)| (name.into(), value(parameter)))
         .chain(ALIASES.iter().map(|alias| (alias.name.into(), (alias.get)(config))))
-        .chain(OPTIONS.iter().map(|option| (option.name().into(), option.shown(config))))
+        .chain(options::all().map(|option| (option.name().into(), option.shown(config))))
         .collect();
     all.sort_unstable();
     all
@@ -309,7 +309,7 @@ pub(super) fn meaning(config: &ClusterConfig, name: &str, given: &[u8]) -> Resul
             false => Err(format!("{}: it {}", option.name(), option.fixed_because()).into()),
         };
     }
-    match OPTIONS.iter().find(|option| option.name().eq_ignore_ascii_case(name)) {
+    match options::all().find(|option| option.name().eq_ignore_ascii_case(name)) {
         Some(option) => Ok(Meaning::Change(Setting::Option(option, as_it_is(given)?))),
         None => Ok(Meaning::Unknown),
     }

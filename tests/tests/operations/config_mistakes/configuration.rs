@@ -14,12 +14,12 @@ const SAMPLE: &str = "the-same-random-text-on-all-nodes";
 #[test]
 fn mistakes_in_secrets_stop_a_new_cluster_and_only_warn_an_existing_one() {
     let cluster = "[cluster]\nmembers = [\"1=127.0.0.1:1\"]\n";
-    for (slip, cause) in [
+    for (mistake, cause) in [
         (&*format!("secret = \"{SAMPLE}\""), "cluster.secret: is a sample from the manual"),
         ("[listen]\npassword = \"PASSWORD\"", "listen.password: is a sample from the manual"),
         ("[listen]\npassword = \"hunter2\\n\"", "listen.password: ends in a newline"),
     ] {
-        let (dir, text) = (tempfile::tempdir().unwrap(), format!("{cluster}{slip}"));
+        let (dir, text) = (tempfile::tempdir().unwrap(), format!("{cluster}{mistake}"));
         for verb in ["check", "serve"] {
             assert_says(run(verb, dir.path(), &text), 64, cause);
         }
