@@ -13,7 +13,7 @@ pub struct Changes {
 }
 
 /// Copies the options that can change at run time from `wanted` to `config`.
-pub fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes {
+pub(crate) fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes {
     let mut changes = Changes::default();
     for option in options::all() {
         let text = (option.get)(wanted);

@@ -26,12 +26,8 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
 }
 
 /// Returns a warning for each valid setting that exposes a listener without authentication.
-pub fn dangers(config: &ClusterConfig) -> Vec<String> {
-    dangers_given(config, false)
-}
-
-/// Like `dangers`. `acl_needs_login` is true if an ACL disables the default user or gives it a password.
-pub fn dangers_given(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
+/// `acl_needs_login` is true if an ACL disables the default user or gives it a password.
+pub fn dangers(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
     let (listen, cluster) = (&config.listen, &config.cluster);
     let mut found = Vec::new();
     let doors = [
@@ -367,7 +363,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     fn a_public_listener_without_a_password_causes_a_warning() {
         let dangers = |text: &str| {
             let loaded = load(Some((Path::new("c"), text)), |_| None, &[]).unwrap();
-            super::dangers(&loaded.config)
+            super::dangers(&loaded.config, false)
         };
         assert!(dangers(GOOD).is_empty());
         let open = "[listen]\nresp = \"0.0.0.0:6400\"\nraft = \"0.0.0.0:16400\"\nhttp = \"[::]:9640\"\n";

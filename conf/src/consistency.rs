@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::expected::Expected;
 
 /// The maximum staleness bound of a `bounded` read.
-pub const MAX_STALENESS: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const MAX_STALENESS: Duration = Duration::from_secs(24 * 3600);
 
 /// The consistency guarantee of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Consistency {
 
 impl Consistency {
     /// The level names, for error messages.
-    pub const NAMES: &str = "linearizable, lease, session, bounded or eventual";
+    const NAMES: &str = "linearizable, lease, session, bounded or eventual";
 
     /// Looks up a level by case-insensitive name. `bound` is required for `bounded` and rejected for the others.
     pub fn named(name: &str, bound: Option<Duration>) -> Result<Self, ConsistencyError> {

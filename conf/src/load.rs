@@ -5,11 +5,11 @@ use std::path::Path;
 use serde::de::{Deserialize, IntoDeserializer};
 use toml::de::{DeTable, DeValue};
 
-pub use crate::error::ConfigError;
+use crate::error::ConfigError;
 use crate::expected::Expected;
-pub use crate::loaded::Loaded;
+use crate::loaded::Loaded;
 use crate::options::{self, ConfigOption, Form, SECTIONS};
-pub use crate::origin::Origin;
+use crate::origin::Origin;
 use crate::suggestion::unknown;
 use crate::{check, lints, plugin, syntax};
 

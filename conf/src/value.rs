@@ -27,14 +27,14 @@ const DURATIONS: &[(&[&str], u64)] = &[
 ];
 
 /// Reads a whole number inside a range.
-pub fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
+pub(crate) fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
     let wanted = || Expected::from(format!("a whole number from {} to {}", range.start(), range.end()));
     let value = text.trim().parse::<u64>().map_err(|_| wanted())?;
     if range.contains(&value) { Ok(value) } else { Err(wanted()) }
 }
 
 /// Reads a signed integer inside a range.
-pub fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> {
+pub(crate) fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> {
     let value = text.trim().parse::<i64>().ok().filter(|value| range.contains(value));
     value.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()).into())
 }
@@ -42,7 +42,7 @@ pub fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> 
 const MAX_PERCENTILES: usize = 10;
 
 /// Reads percentiles such as `50 99 99.9`.
-pub fn percentiles(text: &str) -> Result<Vec<f64>, Expected> {
+pub(crate) fn percentiles(text: &str) -> Result<Vec<f64>, Expected> {
     let read = |word: &str| word.parse::<f64>().ok().filter(|value| (0.0..=100.0).contains(value));
     let values: Option<Vec<f64>> = text.split_whitespace().map(read).collect();
     values
@@ -56,7 +56,7 @@ pub fn write_numbers(values: &[f64]) -> String {
 }
 
 /// Reads `true` or `false`, also as `yes` or `no`, `on` or `off`, `1` or `0`, in any case.
-pub fn boolean(text: &str) -> Result<bool, Expected> {
+pub(crate) fn boolean(text: &str) -> Result<bool, Expected> {
     match &*text.trim().to_ascii_lowercase() {
         "true" | "yes" | "on" | "1" => Ok(true),
         "false" | "no" | "off" | "0" => Ok(false),
@@ -75,7 +75,7 @@ pub fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration,
 }
 
 /// Reads a size such as `64MiB`, `1gb`; a bare number is bytes.
-pub fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
+pub(crate) fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
     let wanted = || {
         let (least, most) = (write_size(*range.start()), write_size(*range.end()));
         Expected::from(format!("a size such as \"64MiB\", from {least} to {most}"))
@@ -106,7 +106,7 @@ fn scaled(text: &str, units: &[(&[&str], u64)]) -> Option<u64> {
 }
 
 /// Reads a size in Redis's syntax, where `k` is 1000 and `kb` is 1024: `100`, `2mb`, `1g`.
-pub fn redis_size(text: &str) -> Option<u64> {
+pub(crate) fn redis_size(text: &str) -> Option<u64> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
     let unit = match unit.to_ascii_lowercase().as_str() {
@@ -137,7 +137,7 @@ pub fn write_duration(value: Duration) -> String {
 }
 
 /// Writes a size in the largest unit that keeps it whole.
-pub fn write_size(value: u64) -> String {
+pub(crate) fn write_size(value: u64) -> String {
     for (unit, name) in [(1u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")] {
         if value > 0 && value.is_multiple_of(unit) {
             return format!("{}{name}", value / unit);
@@ -147,7 +147,7 @@ pub fn write_size(value: u64) -> String {
 }
 
 /// Reads a memory limit: a size up to `most`, or a percentage such as `25%`.
-pub fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
+pub(crate) fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
     let wanted = || {
         let most = write_size(most);
         Expected::from(format!("a size such as \"64MiB\", from 0 to {most}, or from \"1%\" to \"100%\""))
@@ -162,7 +162,7 @@ pub fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
 }
 
 /// Reads a memory budget: `auto`, or a bound on memory.
-pub fn memory_budget(text: &str, most: u64) -> Result<MemoryBound, Expected> {
+pub(crate) fn memory_budget(text: &str, most: u64) -> Result<MemoryBound, Expected> {
     if text.trim().eq_ignore_ascii_case("auto") {
         return Ok(MemoryBound::Auto);
     }
@@ -180,7 +180,7 @@ pub fn write_memory(value: MemoryBound) -> String {
 }
 
 /// Reads `ip:port`.
-pub fn socket(text: &str) -> Result<SocketAddr, Expected> {
+pub(crate) fn socket(text: &str) -> Result<SocketAddr, Expected> {
     text.trim().parse().map_err(|_| "an IP address and a port such as 127.0.0.1:6400 or [::]:6400".into())
 }
 
@@ -198,12 +198,12 @@ pub fn host_port(text: &str) -> Result<String, Expected> {
 }
 
 /// Reads members separated by commas: `1=a:16400,2=b:16400`.
-pub fn members(text: &str) -> Result<Vec<Member>, Expected> {
+pub(crate) fn members(text: &str) -> Result<Vec<Member>, Expected> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(member).collect()
 }
 
 /// Reads seeds separated by commas: `a:1,_raft._tcp.example`.
-pub fn seeds(text: &str) -> Result<Vec<String>, Expected> {
+pub(crate) fn seeds(text: &str) -> Result<Vec<String>, Expected> {
     let wanted = |item: &str| {
         Expected::from(format!("a list of host:port addresses or SRV record names; {item:?} is neither"))
     };

@@ -33,34 +33,31 @@
 //! then [`connection::Connection`].
 
 mod allocator;
-pub mod audit;
+mod audit;
 mod backup;
 mod blocked;
 pub mod cli;
-pub mod clients;
+mod clients;
 mod cluster;
 mod conditions;
 mod config;
-pub mod connection;
+mod connection;
 mod eviction;
 mod follow;
-pub mod http;
-pub mod local_commands;
+mod http;
+mod local_commands;
 pub mod metrics;
 pub mod pubsub;
 mod replicas;
 mod resources;
 pub mod resp;
-pub mod server;
-pub mod session;
-pub mod shared;
-pub mod stats;
-pub mod telemetry;
+mod server;
+mod session;
+mod shared;
+mod stats;
+mod telemetry;
 mod tracking;
 mod users;
 
-pub use cluster::adoption;
-pub use config::{reload, sources};
-pub use pubsub::storage_events;
-pub use resources::descriptors;
+pub use config::reload;
 pub use server::Server;

@@ -59,7 +59,7 @@ impl std::fmt::Debug for Stream {
 
 impl Stream {
     /// A connection that is not encrypted.
-    pub fn plain(stream: TcpStream) -> Self {
+    pub(crate) fn plain(stream: TcpStream) -> Self {
         Self(State::Plain(stream))
     }
 

@@ -9,7 +9,7 @@ use crate::expected::Expected;
 
 /// How a value is written in TOML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub(crate) enum Form {
     /// Bare: a number or a boolean.
     Bare,
     /// A string.
@@ -31,7 +31,7 @@ pub struct ConfigOption {
     /// A one-sentence description.
     pub summary: &'static str,
     /// The TOML type of the value.
-    pub form: Form,
+    pub(crate) form: Form,
     /// Never shown in logs or errors.
     pub secret: bool,
     /// Whether it can be changed while the node runs.

@@ -7,9 +7,9 @@ use Form::{Memory, Number, OneOf, Save, Scores, Text};
 
 const I32: i64 = i32::MAX as i64;
 /// Redis's error for an invalid integer.
-pub const NO_INTEGER: &str = "argument couldn't be parsed into an integer";
+pub(super) const NO_INTEGER: &str = "argument couldn't be parsed into an integer";
 /// Redis's error for an invalid memory size.
-pub const NO_MEMORY: &str = "argument must be a memory value";
+pub(super) const NO_MEMORY: &str = "argument must be a memory value";
 
 /// The value type of a parameter.
 #[derive(Clone, Copy, Debug)]

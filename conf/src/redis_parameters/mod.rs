@@ -10,7 +10,7 @@ mod remembered;
 use std::borrow::Cow;
 
 use form::Form::{self, Memory, Number, OneOf, Save, Scores, Text};
-pub use form::{NO_INTEGER, NO_MEMORY, memory, number, one_of, percentiles};
+pub use form::{memory, number, one_of, percentiles};
 pub use remembered::InertParameters;
 
 /// Why a value is rejected, in Redis's wording where there is one.

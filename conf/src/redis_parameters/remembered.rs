@@ -28,7 +28,7 @@ impl InertParameters {
     }
 
     /// Parses comma-separated `name=value` pairs.
-    pub fn parse(text: &str) -> Result<Self, Expected> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Expected> {
         let mut all = Self::default();
         for item in text.split(',').filter(|item| !item.trim().is_empty()) {
             let Some((name, value)) = item.split_once('=') else {

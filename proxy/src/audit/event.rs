@@ -11,12 +11,12 @@ use crate::telemetry::utc::rfc3339;
 const MAX_TEXT: usize = 1024;
 
 /// Logged instead of an unknown user name, which may be a password typed into the wrong field.
-pub const UNKNOWN: &str = "(unknown)";
+pub(crate) const UNKNOWN: &str = "(unknown)";
 
 /// The category of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub(crate) enum Kind {
     /// An authentication attempt.
     Login,
     /// A command, request or connection was denied.
@@ -69,7 +69,7 @@ impl Kind {
 
 /// The outcome of an audited operation.
 #[derive(Clone, Copy, Debug)]
-pub enum Outcome<'a> {
+pub(crate) enum Outcome<'a> {
     /// The operation is about to start.
     Begun,
     /// The operation succeeded.
@@ -80,17 +80,17 @@ pub enum Outcome<'a> {
 
 /// An audit event.
 #[derive(Clone, Copy, Debug)]
-pub struct Event<'a> {
+pub(crate) struct Event<'a> {
     /// The event's category.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The user name; empty if the client has not authenticated.
-    pub user: &'a str,
+    pub(crate) user: &'a str,
     /// The client's address; `None` for events of this process itself.
-    pub address: Option<SocketAddr>,
+    pub(crate) address: Option<SocketAddr>,
     /// The request or occurrence, with secrets redacted.
-    pub what: &'a str,
+    pub(crate) what: &'a str,
     /// The operation's outcome.
-    pub outcome: Outcome<'a>,
+    pub(crate) outcome: Outcome<'a>,
 }
 
 /// The node that records an event, with its term and applied index.

@@ -28,7 +28,7 @@ use conf::{ConfigError, Loaded};
 use raft::Handle;
 use tokio::time::timeout;
 
-pub use event::{Event, Kind, Outcome, UNKNOWN};
+pub(crate) use event::{Event, Kind, Outcome, UNKNOWN};
 use event::{LogPosition, Record};
 use file::AuditFile;
 use writer::Writer;
@@ -38,7 +38,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A handle to the audit log, which may be disabled. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Audit(Option<Arc<Inner>>);
+pub(crate) struct Audit(Option<Arc<Inner>>);
 
 struct Inner {
     /// This node's id, if the configuration determines it.
@@ -56,7 +56,7 @@ impl fmt::Debug for Audit {
 
 impl Audit {
     /// Opens `audit.file`, if it is set.
-    pub fn open(loaded: &Loaded) -> Result<Self, ConfigError> {
+    pub(crate) fn open(loaded: &Loaded) -> Result<Self, ConfigError> {
         let config = &loaded.config.audit;
         let Some(path) = &config.file else { return Ok(Self::default()) };
         let cannot = |error| loaded.error("audit.file", format!("{}: {error}", path.display()));
@@ -68,20 +68,20 @@ impl Audit {
     }
 
     /// Adds this node's term and applied index to later records. Only the first call has an effect.
-    pub fn follow(&self, handle: &Handle) {
+    pub(crate) fn follow(&self, handle: &Handle) {
         if let Some(inner) = &self.0 {
             let _ = inner.handle.set(handle.clone());
         }
     }
 
     /// Whether auditing is enabled. Lets callers skip formatting an event.
-    pub fn is_on(&self) -> bool {
+    pub(crate) fn is_on(&self) -> bool {
         self.0.is_some()
     }
 
     /// Records an event. With `audit.fsync`, a change is on disk when this returns, unless the disk is stalled or
     /// failing.
-    pub async fn note(&self, event: Event<'_>) {
+    pub(crate) async fn note(&self, event: Event<'_>) {
         let Some(inner) = &self.0 else { return };
         let waits = inner.fsync && event.kind.is_change();
         let written = inner.add(event);
@@ -92,14 +92,14 @@ impl Audit {
     }
 
     /// Records an event without waiting for the write.
-    pub fn tell(&self, event: Event<'_>) {
+    pub(crate) fn tell(&self, event: Event<'_>) {
         if let Some(inner) = &self.0 {
             drop(inner.add(event));
         }
     }
 
     /// Runs and records an offline operation on a stopped node. The operator is identified by Unix uid.
-    pub fn by_hand<E: fmt::Display>(
+    pub(crate) fn by_hand<E: fmt::Display>(
         &self,
         kind: Kind,
         what: &str,
@@ -117,7 +117,7 @@ impl Audit {
     }
 
     /// Waits, with a timeout, until all records are written. Called before the process exits.
-    pub fn flush(&self) {
+    pub(crate) fn flush(&self) {
         if let Some(inner) = &self.0
             && !inner.writer.flush(WRITE_TIMEOUT)
         {

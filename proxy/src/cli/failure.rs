@@ -1,14 +1,14 @@
 //! CLI errors and their exit codes.
 
 /// The exit code for a wrong command line or configuration (`EX_USAGE` of sysexits.h).
-pub const USAGE: u8 = 64;
+pub(crate) const USAGE: u8 = 64;
 
 /// The exit code for a failed health check.
 const UNHEALTHY: u8 = 2;
 
 /// Why a CLI command failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub(crate) enum Failure {
     /// The configuration is wrong.
     #[error("{0}")]
     Config(#[from] conf::ConfigError),
@@ -28,7 +28,7 @@ pub enum Failure {
 
 impl Failure {
     /// A failure with a cause.
-    pub fn because<E: std::fmt::Display>(what: impl std::fmt::Display) -> impl FnOnce(E) -> Self {
+    pub(crate) fn because<E: std::fmt::Display>(what: impl std::fmt::Display) -> impl FnOnce(E) -> Self {
         move |error| Self::Failed(format!("{what}: {error}"))
     }
 

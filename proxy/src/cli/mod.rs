@@ -39,18 +39,12 @@ mod supervisor;
 mod terminal;
 
 use std::io::Write;
-use std::process::ExitCode;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
-pub use failure::{Failure, USAGE};
+pub(crate) use failure::{Failure, USAGE};
 use flags::{json, login, passphrase};
-
-/// Runs the command line.
-pub fn main() -> ExitCode {
-    ExitCode::from(exit_code())
-}
 
 /// Runs the command line and exits. Unlike a return from `main`, that is safe while a storage's threads run.
 pub fn run_and_exit() -> ! {

@@ -57,7 +57,7 @@ impl Preflight {
         crate::backup::archive::Archive::check(loaded)?;
         found.warnings.extend(ineffective(loaded).into_iter().flatten().map(|warning| warning.to_string()));
         let is_closed = found.users.iter().any(|user| user.name == DEFAULT && !is_open(user));
-        found.dangers.extend(conf::check::dangers_given(config, is_closed));
+        found.dangers.extend(conf::check::dangers(config, is_closed));
         Ok(found)
     }
 

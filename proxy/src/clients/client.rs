@@ -21,7 +21,7 @@ use crate::users::SessionUser;
 /// A request from another task to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Directive {
+pub(crate) enum Directive {
     /// Keep serving.
     Serve = 0,
     /// Finish the current pipeline, then close.
@@ -32,17 +32,17 @@ pub enum Directive {
 
 /// The state of a connection that is shared with other tasks.
 #[derive(Debug)]
-pub struct Client {
+pub(crate) struct Client {
     /// The client id. This process never reuses it.
-    pub id: u64,
+    pub(crate) id: u64,
     /// A random number that identifies the connection in the log, across nodes and restarts.
-    pub number: u64,
+    pub(crate) number: u64,
     /// The remote address.
-    pub address: SocketAddr,
+    pub(crate) address: SocketAddr,
     /// The local address.
-    pub local: SocketAddr,
+    pub(crate) local: SocketAddr,
     /// The connection's memory usage.
-    pub usage: Usage,
+    pub(crate) usage: Usage,
     fd: RawFd,
     connected: Instant,
     directive: AtomicU8,
@@ -50,7 +50,7 @@ pub struct Client {
     users_seen: AtomicU64,
     wake: Notify,
     /// Push messages that wait to be sent.
-    pub mailbox: Mailbox,
+    pub(crate) mailbox: Mailbox,
     unread: OutputLimitState,
     output_limits: Arc<OutputLimits>,
     shown: Mutex<ClientInfo>,
@@ -58,50 +58,50 @@ pub struct Client {
 
 /// What `CLIENT LIST` shows of a connection. The connection updates it twice for each pipeline.
 #[derive(Debug)]
-pub struct ClientInfo {
+pub(crate) struct ClientInfo {
     /// `CLIENT SETNAME`.
-    pub name: Bytes,
+    pub(crate) name: Bytes,
     /// The authenticated user.
     pub(crate) user: SessionUser,
     /// `CLIENT SETINFO LIB-NAME`.
-    pub lib_name: Bytes,
+    pub(crate) lib_name: Bytes,
     /// `CLIENT SETINFO LIB-VER`.
-    pub lib_ver: Bytes,
+    pub(crate) lib_ver: Bytes,
     /// The negotiated RESP version.
-    pub protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// `CLIENT NO-TOUCH`.
-    pub no_touch: bool,
+    pub(crate) no_touch: bool,
     /// The current or last command, with its parent if it is a subcommand.
-    pub last: Option<(&'static Spec, Option<&'static Spec>)>,
+    pub(crate) last: Option<(&'static Spec, Option<&'static Spec>)>,
     /// When the client last sent data.
-    pub active: Instant,
+    pub(crate) active: Instant,
     /// Commands so far.
-    pub commands: u64,
+    pub(crate) commands: u64,
     /// The selected database.
-    pub database: u8,
+    pub(crate) database: u8,
     /// The number of commands queued since `MULTI`; `None` outside a transaction.
-    pub queued: Option<usize>,
+    pub(crate) queued: Option<usize>,
     /// The number of watched keys.
-    pub watched: usize,
+    pub(crate) watched: usize,
     /// Whether the client is blocked.
-    pub is_blocked: bool,
+    pub(crate) is_blocked: bool,
     /// The number of channel, pattern and shard channel subscriptions.
-    pub subscriptions: [usize; 3],
+    pub(crate) subscriptions: [usize; 3],
     /// `CLIENT TRACKING`; none if it is off.
-    pub tracks: Option<TrackingInfo>,
+    pub(crate) tracks: Option<TrackingInfo>,
 }
 
 /// A connection's `CLIENT TRACKING` options.
 #[derive(Clone, Copy, Debug)]
-pub struct TrackingInfo {
+pub(crate) struct TrackingInfo {
     /// The id of the client that receives the invalidations (`REDIRECT`); 0 for none.
-    pub redirect: u64,
+    pub(crate) redirect: u64,
     /// `BCAST`: invalidations cover all keys that match the prefixes.
-    pub broadcasts: bool,
+    pub(crate) broadcasts: bool,
     /// `NOLOOP`: the client's own writes send it no invalidations.
-    pub no_loop: bool,
+    pub(crate) no_loop: bool,
     /// Whether the redirect target has disconnected.
-    pub is_broken: bool,
+    pub(crate) is_broken: bool,
 }
 
 impl Client {
@@ -147,12 +147,12 @@ impl Client {
     }
 
     /// Locks the `CLIENT LIST` fields.
-    pub fn shown(&self) -> MutexGuard<'_, ClientInfo> {
+    pub(crate) fn shown(&self) -> MutexGuard<'_, ClientInfo> {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the connection should serve, drain or close.
-    pub fn directive(&self) -> Directive {
+    pub(crate) fn directive(&self) -> Directive {
         match self.directive.load(Ordering::Acquire) {
             0 => Directive::Serve,
             1 => Directive::Drain,
@@ -161,13 +161,13 @@ impl Client {
     }
 
     /// Asks the connection to drain or close.
-    pub fn ask(&self, directive: Directive) {
+    pub(crate) fn ask(&self, directive: Directive) {
         self.directive.fetch_max(directive as u8, Ordering::AcqRel);
         self.wake.notify_one();
     }
 
     /// Queues a push message for the client.
-    pub fn push(&self, push: Arc<Reply>) {
+    pub(crate) fn push(&self, push: Arc<Reply>) {
         if self.directive() == Directive::Close {
             return;
         }
@@ -187,18 +187,18 @@ impl Client {
     }
 
     /// When to recheck the soft output limit; `None` while the client is within it.
-    pub fn look_at_unread(&self) -> Option<Instant> {
+    pub(crate) fn look_at_unread(&self) -> Option<Instant> {
         self.unread.look_at(&self.output_limits)
     }
 
     /// Records the number of channel, pattern and shard channel subscriptions.
-    pub fn show_subscriptions(&self, subscriptions: [usize; 3]) {
+    pub(crate) fn show_subscriptions(&self, subscriptions: [usize; 3]) {
         self.shown().subscriptions = subscriptions;
         self.unread.is_subscriber.store(subscriptions != [0; 3], Ordering::Relaxed);
     }
 
     /// Whether the client has a subscription: Redis's client type `pubsub`.
-    pub fn is_subscriber(&self) -> bool {
+    pub(crate) fn is_subscriber(&self) -> bool {
         self.unread.is_subscriber.load(Ordering::Relaxed)
     }
 
@@ -208,7 +208,7 @@ impl Client {
     }
 
     /// Whether the client is in `MONITOR` mode.
-    pub fn is_monitor(&self) -> bool {
+    pub(crate) fn is_monitor(&self) -> bool {
         self.unread.is_monitor.load(Ordering::Relaxed)
     }
 
@@ -219,7 +219,7 @@ impl Client {
     }
 
     /// Whether the client has sent `SYNC` or `PSYNC`.
-    pub fn is_replica(&self) -> bool {
+    pub(crate) fn is_replica(&self) -> bool {
         self.unread.is_replica.load(Ordering::Relaxed)
     }
 
@@ -230,18 +230,18 @@ impl Client {
     }
 
     /// Wakes the connection's task.
-    pub fn nudge(&self) {
+    pub(crate) fn nudge(&self) {
         self.wake.notify_one();
     }
 
     /// Completes once the connection has been woken since the last call.
-    pub fn asked(&self) -> tokio::sync::futures::Notified<'_> {
+    pub(crate) fn asked(&self) -> tokio::sync::futures::Notified<'_> {
         self.wake.notified()
     }
 
     /// The client's line in `CLIENT LIST`. Fields for unsupported features have the value that Redis reports when the
     /// feature is unused.
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         let (shown, holds) = (self.shown(), self.usage.holdings().with_pushes(self.mailbox.bytes()));
         let no_evict = self.usage.no_evict.load(Ordering::Relaxed);
         let mut flags = String::new();
@@ -324,7 +324,7 @@ impl Client {
     }
 
     /// When the client connected.
-    pub fn connected(&self) -> Instant {
+    pub(crate) fn connected(&self) -> Instant {
         self.connected
     }
 }

@@ -14,7 +14,7 @@ const MAX_IDLE_CAPACITY: usize = 64;
 
 /// Pushes that the connection has not taken yet.
 #[derive(Debug, Default)]
-pub struct Mailbox {
+pub(crate) struct Mailbox {
     pushes: Mutex<VecDeque<Arc<Reply>>>,
     bytes: AtomicUsize,
 }
@@ -30,7 +30,7 @@ impl Mailbox {
     }
 
     /// Removes the oldest push.
-    pub fn take(&self) -> Option<Arc<Reply>> {
+    pub(crate) fn take(&self) -> Option<Arc<Reply>> {
         // Avoid the lock in the common case.
         if self.bytes() == 0 {
             return None;
@@ -45,17 +45,17 @@ impl Mailbox {
     }
 
     /// The approximate size of the queued pushes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Relaxed)
     }
 
     /// The number of queued pushes.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         if self.bytes() == 0 { 0 } else { self.pushes.lock().unwrap_or_else(PoisonError::into_inner).len() }
     }
 
     /// Whether no push is queued.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.bytes() == 0
     }
 }

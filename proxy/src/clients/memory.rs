@@ -30,7 +30,7 @@ const MIN_LIMIT: usize = 128 * 1024;
 const EVICTIONS_EVERY: Duration = Duration::from_secs(1);
 
 /// Memory totals over all clients.
-pub struct ClientMemory {
+pub(crate) struct ClientMemory {
     /// The memory available to the process; 0 if unknown.
     available: u64,
     total: AtomicUsize,
@@ -65,28 +65,28 @@ impl Default for ClientMemory {
 
 impl ClientMemory {
     /// The total memory that clients have reported.
-    pub fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.total.load(Relaxed)
     }
 
     /// How many clients were closed to stay within the bound.
-    pub fn evicted(&self) -> u64 {
+    pub(crate) fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
 
     /// Resets the count of evicted clients.
-    pub fn reset_evicted(&self) {
+    pub(crate) fn reset_evicted(&self) {
         self.evicted.store(0, Relaxed);
     }
 
     /// Resolves a limit to bytes; `usize::MAX` if unlimited.
-    pub fn bytes(&self, bound: MemoryBound) -> usize {
+    pub(crate) fn bytes(&self, bound: MemoryBound) -> usize {
         bound.bytes(self.available).map_or(usize::MAX, |bytes| MIN_LIMIT.max(bytes as usize))
     }
 
     /// Records a connection's usage, and returns whether the total grew. `moving` means that its commands are running
     /// or the client is reading replies.
-    pub fn count(&self, client: &Client, holdings: &MemoryUsage, moving: bool) -> bool {
+    pub(crate) fn count(&self, client: &Client, holdings: &MemoryUsage, moving: bool) -> bool {
         let usage = &client.usage;
         usage.show(holdings);
         client.keep_within_output_limit(usage.unsent());
@@ -107,7 +107,7 @@ impl ClientMemory {
     }
 
     /// Removes a connection from the totals.
-    pub fn forget(&self, client: &Client) {
+    pub(crate) fn forget(&self, client: &Client) {
         for (sum, part) in [
             (&self.total, &client.usage.counted),
             (&self.moving, &client.usage.moving),
@@ -118,24 +118,24 @@ impl ClientMemory {
     }
 
     /// Updates the metrics. A limit of 0 means unlimited.
-    pub fn publish(&self, bound: MemoryBound) {
+    pub(crate) fn publish(&self, bound: MemoryBound) {
         self.level.set(self.total() as f64);
         let bound = Some(self.bytes(bound)).filter(|bytes| *bytes != usize::MAX);
         self.bound.set(bound.unwrap_or(0) as f64);
     }
 
     /// Whether the total exceeds `bound`, excluding clients that are being evicted.
-    pub fn exceeds(&self, bound: usize) -> bool {
+    pub(crate) fn exceeds(&self, bound: usize) -> bool {
         self.total().saturating_sub(self.leaving.load(Relaxed)) > bound
     }
 
     /// Whether reading from this client must pause, because it is large and the total exceeds `bound`.
-    pub fn holds_back(&self, client: &Client, bound: usize) -> bool {
+    pub(crate) fn holds_back(&self, client: &Client, bound: usize) -> bool {
         client.usage.is_large() && self.exceeds(bound) && !client.usage.no_evict.load(Relaxed)
     }
 
     /// Evicts clients until the total is within `bound`. Clients that make progress are neither counted nor evicted.
-    pub fn keep_within(&self, bound: usize, clients: &DashMap<u64, Arc<Client>>) {
+    pub(crate) fn keep_within(&self, bound: usize, clients: &DashMap<u64, Arc<Client>>) {
         let resting = || {
             let others = self.moving.load(Relaxed) + self.leaving.load(Relaxed);
             self.total().saturating_sub(others)

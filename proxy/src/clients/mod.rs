@@ -20,7 +20,6 @@ pub(crate) mod pause;
 mod registry;
 mod usage;
 
-pub use client::{Client, ClientInfo, Directive, TrackingInfo};
-pub use memory::ClientMemory;
-pub use registry::Clients;
-pub use usage::{LARGE, MemoryUsage, Usage};
+pub(crate) use client::{Client, Directive, TrackingInfo};
+pub(crate) use registry::Clients;
+pub(crate) use usage::{LARGE, MemoryUsage};

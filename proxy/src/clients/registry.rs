@@ -14,33 +14,33 @@ use super::output_limits::OutputLimits;
 
 /// All connections.
 #[derive(Default)]
-pub struct Clients {
+pub(crate) struct Clients {
     by_id: DashMap<u64, Arc<Client>>,
     last_id: AtomicU64,
     output_limits: Arc<OutputLimits>,
     /// The total memory usage of all clients.
-    pub memory: ClientMemory,
+    pub(crate) memory: ClientMemory,
 }
 
 impl Clients {
     /// Creates an empty registry with the output limits of `config`.
-    pub fn new(config: Live) -> Self {
+    pub(crate) fn new(config: Live) -> Self {
         Self { output_limits: Arc::new(OutputLimits::new(config)), ..Self::default() }
     }
 
     /// The number of clients closed for exceeding an output limit.
-    pub fn closed_for_output(&self) -> u64 {
+    pub(crate) fn closed_for_output(&self) -> u64 {
         self.output_limits.closed()
     }
 
     /// Resets the eviction and output limit counters.
-    pub fn reset_closed(&self) {
+    pub(crate) fn reset_closed(&self) {
         self.memory.reset_evicted();
         self.output_limits.reset_closed();
     }
 
     /// Adds a connection, with its file descriptor.
-    pub fn add(&self, address: SocketAddr, local: SocketAddr, fd: RawFd) -> Arc<Client> {
+    pub(crate) fn add(&self, address: SocketAddr, local: SocketAddr, fd: RawFd) -> Arc<Client> {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let client = Arc::new(Client::new(id, (address, local), fd, Arc::clone(&self.output_limits)));
         self.by_id.insert(client.id, Arc::clone(&client));
@@ -48,18 +48,18 @@ impl Clients {
     }
 
     /// Removes a connection and subtracts its memory from the total.
-    pub fn remove(&self, client: &Client) {
+    pub(crate) fn remove(&self, client: &Client) {
         self.by_id.remove(&client.id);
         self.memory.forget(client);
     }
 
     /// Evicts the largest clients while the total memory exceeds `bound`.
-    pub fn relieve(&self, bound: usize) {
+    pub(crate) fn relieve(&self, bound: usize) {
         self.memory.keep_within(bound, &self.by_id);
     }
 
     /// The current sizes of the largest input buffer and the largest output buffer.
-    pub fn largest_buffers(&self) -> (usize, usize) {
+    pub(crate) fn largest_buffers(&self) -> (usize, usize) {
         self.by_id.iter().fold((0, 0), |(input, output), entry| {
             let holds = entry.value().usage.holdings();
             (input.max(holds.query + holds.query_free), output.max(holds.unsent()))
@@ -67,39 +67,34 @@ impl Clients {
     }
 
     /// The number of clients that watch a key.
-    pub fn watching(&self) -> usize {
+    pub(crate) fn watching(&self) -> usize {
         self.by_id.iter().filter(|entry| entry.value().shown().watched > 0).count()
     }
 
     /// The number of clients with a subscription.
-    pub fn subscribers(&self) -> usize {
+    pub(crate) fn subscribers(&self) -> usize {
         self.by_id.iter().filter(|entry| entry.value().is_subscriber()).count()
     }
 
     /// The number of connected clients.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether no client is connected.
-    pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
-    }
-
     /// The client with this id, if it is still connected.
-    pub fn get(&self, id: u64) -> Option<Arc<Client>> {
+    pub(crate) fn get(&self, id: u64) -> Option<Arc<Client>> {
         self.by_id.get(&id).map(|client| Arc::clone(client.value()))
     }
 
     /// All clients, oldest first.
-    pub fn all(&self) -> Vec<Arc<Client>> {
+    pub(crate) fn all(&self) -> Vec<Arc<Client>> {
         let mut all: Vec<_> = self.by_id.iter().map(|entry| Arc::clone(entry.value())).collect();
         all.sort_unstable_by_key(|client| client.id);
         all
     }
 
     /// Sends a directive to every client.
-    pub fn ask_all(&self, directive: Directive) {
+    pub(crate) fn ask_all(&self, directive: Directive) {
         for entry in &self.by_id {
             entry.value().ask(directive);
         }

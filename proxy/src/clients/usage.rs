@@ -3,40 +3,40 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 /// A client that uses less memory than this is never throttled.
-pub const LARGE: usize = 64 * 1024;
+pub(crate) const LARGE: usize = 64 * 1024;
 /// The fixed overhead of a connection: its task, state and registry entry.
 const BASE_OVERHEAD: usize = 3 * 1024;
 
 /// A snapshot of a connection's memory usage, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MemoryUsage {
+pub(crate) struct MemoryUsage {
     /// Requests that are unparsed or running.
-    pub query: usize,
+    pub(crate) query: usize,
     /// Free space in the input buffer.
-    pub query_free: usize,
+    pub(crate) query_free: usize,
     /// The arguments of running commands, or of a partially received one.
-    pub arguments: usize,
+    pub(crate) arguments: usize,
     /// All input memory: the buffers and the argument offsets.
-    pub input: usize,
+    pub(crate) input: usize,
     /// Reply bytes in the open output buffer.
-    pub reply: usize,
+    pub(crate) reply: usize,
     /// The capacity of the open output buffer.
-    pub reply_capacity: usize,
+    pub(crate) reply_capacity: usize,
     /// The number of output chunks queued ahead of the open buffer.
-    pub pieces: usize,
+    pub(crate) pieces: usize,
     /// The total size of the queued output chunks.
-    pub piece_bytes: usize,
+    pub(crate) piece_bytes: usize,
     /// Commands queued since `MULTI`.
-    pub transaction: usize,
+    pub(crate) transaction: usize,
     /// The names of subscribed channels and patterns.
-    pub subscriptions: usize,
+    pub(crate) subscriptions: usize,
     /// Push messages still in the mailbox.
-    pub pushes: usize,
+    pub(crate) pushes: usize,
 }
 
 impl MemoryUsage {
     /// The connection's total memory usage.
-    pub fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         BASE_OVERHEAD
             + self.input
             + self.reply_capacity
@@ -47,19 +47,19 @@ impl MemoryUsage {
     }
 
     /// Bytes not yet sent to the client.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.reply + self.piece_bytes + self.pushes
     }
 
     /// Returns a copy with an updated mailbox size.
-    pub fn with_pushes(self, pushes: usize) -> Self {
+    pub(crate) fn with_pushes(self, pushes: usize) -> Self {
         Self { pushes, ..self }
     }
 }
 
 /// A connection's memory usage, readable by other tasks.
 #[derive(Debug, Default)]
-pub struct Usage {
+pub(crate) struct Usage {
     query: AtomicUsize,
     query_free: AtomicUsize,
     arguments: AtomicUsize,
@@ -78,12 +78,12 @@ pub struct Usage {
     /// Its share of the memory of clients that are being evicted.
     pub(super) leaving: AtomicUsize,
     /// `CLIENT NO-EVICT`.
-    pub no_evict: AtomicBool,
+    pub(crate) no_evict: AtomicBool,
 }
 
 impl Usage {
     /// The last published usage.
-    pub fn holdings(&self) -> MemoryUsage {
+    pub(crate) fn holdings(&self) -> MemoryUsage {
         MemoryUsage {
             query: self.query.load(Relaxed),
             query_free: self.query_free.load(Relaxed),
@@ -105,7 +105,7 @@ impl Usage {
     }
 
     /// Whether the client uses enough memory to be throttled.
-    pub fn is_large(&self) -> bool {
+    pub(crate) fn is_large(&self) -> bool {
         self.counted.load(Relaxed) >= LARGE
     }
 

@@ -10,7 +10,7 @@
 //! | [`content`] | summarizes each member's data |
 //! | [`shedding`] | disconnects waiting clients when the node has no majority |
 
-pub mod adoption;
+pub(crate) mod adoption;
 pub(crate) mod content;
 pub(crate) mod respondent;
 pub(crate) mod shared_state;

@@ -23,3 +23,21 @@ pub(crate) async fn require(handle: &Handle, version: u16) -> Outcome<()> {
          then call RAFT.CLUSTER VERSION FINALIZE"
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use raft::version::newest;
+
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn only_a_newer_version_is_refused() {
+        let node = Fixture::start().await;
+        for version in newest() - 1..=newest() + 1 {
+            let result = require(&node.shared.handle, version).await;
+            let is_refused = matches!(&result, Err(Stop::Error(text)) if text.contains("VERSION FINALIZE"));
+            assert_eq!((result.is_ok(), is_refused), (version <= newest(), version > newest()), "{version}");
+        }
+    }
+}

@@ -8,4 +8,4 @@
 
 pub(crate) mod cluster_settings;
 pub mod reload;
-pub mod sources;
+pub(crate) mod sources;

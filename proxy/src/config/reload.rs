@@ -27,7 +27,7 @@ use crate::resources::descriptors::Descriptors;
 use crate::telemetry::{self, log_level};
 
 /// What `CONFIG SET` changes.
-pub enum Setting {
+pub(crate) enum Setting {
     /// An option, and the text of its value.
     Option(&'static ConfigOption, String),
     /// A Redis parameter that has no effect here, and its value.
@@ -36,16 +36,16 @@ pub enum Setting {
 
 /// Why a change was rejected. No value was changed.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Refused {
+pub(crate) struct Refused {
     /// The zero-based index of the rejected value.
-    pub which: usize,
+    pub(crate) which: usize,
     /// The reason, in Redis's wording where possible.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 /// Why the file was not rewritten.
 #[derive(Debug, thiserror::Error)]
-pub enum RewriteError {
+pub(crate) enum RewriteError {
     /// The node has no configuration file.
     #[error("The server is running without a config file")]
     NoFile,
@@ -76,7 +76,7 @@ pub struct Reloader {
 
 impl Reloader {
     /// Creates a reloader for `live`, which holds the configuration loaded from `sources`.
-    pub fn new(live: Live, loaded: Loaded, sources: Sources) -> Self {
+    pub(crate) fn new(live: Live, loaded: Loaded, sources: Sources) -> Self {
         Self {
             live,
             sources,
@@ -88,19 +88,19 @@ impl Reloader {
     }
 
     /// Creates a reloader whose effective configuration fits the file descriptor budget and the available memory.
-    pub fn within(descriptors: Descriptors, loaded: Loaded, sources: Sources) -> Self {
+    pub(crate) fn within(descriptors: Descriptors, loaded: Loaded, sources: Sources) -> Self {
         let mut config = caches::divide(&loaded, available());
         descriptors.lower(&mut config);
         Self { descriptors: Some(descriptors), ..Self::new(Live::new(config), loaded, sources) }
     }
 
     /// Attaches the audit log, which other components access through the reloader.
-    pub fn beside(self, audit: Audit) -> Self {
+    pub(crate) fn beside(self, audit: Audit) -> Self {
         Self { audit, ..self }
     }
 
     /// The audit log.
-    pub fn audit(&self) -> &Audit {
+    pub(crate) fn audit(&self) -> &Audit {
         &self.audit
     }
 
@@ -110,12 +110,12 @@ impl Reloader {
     }
 
     /// The effective configuration.
-    pub fn live(&self) -> &Live {
+    pub(crate) fn live(&self) -> &Live {
         &self.live
     }
 
     /// The file that the configuration came from.
-    pub fn file(&self) -> Option<&Path> {
+    pub(crate) fn file(&self) -> Option<&Path> {
         self.sources.file.as_deref()
     }
 
@@ -125,7 +125,7 @@ impl Reloader {
     }
 
     /// Changes the values atomically.
-    pub fn set(&self, values: &[Setting]) -> Result<(), Refused> {
+    pub(crate) fn set(&self, values: &[Setting]) -> Result<(), Refused> {
         let mut loaded = self.lock();
         let (next, shown) = self.changed(&loaded, values)?;
         self.activate(&mut loaded, next);
@@ -203,7 +203,7 @@ impl Reloader {
     }
 
     /// Rereads the sources and applies the changes that need no restart. An invalid source changes nothing.
-    pub fn reload(&self) -> Result<Changes, SourceError> {
+    pub(crate) fn reload(&self) -> Result<Changes, SourceError> {
         let mut loaded = self.lock();
         let newer = self.sources.load().and_then(|mut newer| {
             loaded.keep_secrets(&mut newer)?;
@@ -223,7 +223,7 @@ impl Reloader {
     }
 
     /// Saves the changes made by `CONFIG SET`. The rest of the file is preserved, including edits not yet reloaded.
-    pub fn rewrite(&self) -> Result<(), RewriteError> {
+    pub(crate) fn rewrite(&self) -> Result<(), RewriteError> {
         let mut loaded = self.lock();
         let path = self.sources.file.as_ref().ok_or(RewriteError::NoFile)?;
         let next = self.overridden(&loaded);
@@ -284,7 +284,7 @@ impl Reloader {
 fn findings(loaded: &Loaded) -> Vec<String> {
     let mut found = lints::warnings(loaded);
     found.extend(lints::objections(loaded).iter().map(ToString::to_string));
-    found.extend(conf::check::dangers(&loaded.config));
+    found.extend(conf::check::dangers(&loaded.config, false));
     found
 }
 

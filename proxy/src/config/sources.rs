@@ -15,16 +15,16 @@ const MAX_BYTES: u64 = 4 << 20;
 
 /// The configuration file and the flags. The environment is read on each load.
 #[derive(Clone, Debug, Default)]
-pub struct Sources {
+pub(crate) struct Sources {
     /// The `cluster.conf`, if one was named.
-    pub file: Option<PathBuf>,
+    pub(crate) file: Option<PathBuf>,
     /// The values given as flags, by the option's name.
-    pub flags: Vec<(String, String)>,
+    pub(crate) flags: Vec<(String, String)>,
 }
 
 /// Why the configuration could not be loaded. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum SourceError {
+pub(crate) enum SourceError {
     /// The file cannot be read.
     #[error("{}: {source}", path.display())]
     File {
@@ -40,7 +40,7 @@ pub enum SourceError {
 
 impl Sources {
     /// Reads and validates the file, the environment and the flags.
-    pub fn load(&self) -> Result<Loaded, SourceError> {
+    pub(crate) fn load(&self) -> Result<Loaded, SourceError> {
         conf::variables::check(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()))?;
         let text = self.file.as_deref().map(read).transpose()?;
         let file = self.file.as_deref().zip(text.as_deref());

@@ -67,7 +67,7 @@ use crate::clients::Client;
 use crate::shared::Shared;
 
 /// A client's connection.
-pub struct Connection<S> {
+pub(crate) struct Connection<S> {
     // Dropped first: the registry must forget the client before its descriptor is closed.
     caller: Caller,
     socket: Socket<S>,
@@ -79,7 +79,7 @@ pub struct Connection<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// A connection that is registered as `client`. It leaves the registry and frees its slot when it is dropped.
-    pub fn new(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Slot) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Slot) -> Self {
         Self::with_slot(shared, client, stream, Some(slot))
     }
 

@@ -23,7 +23,7 @@ pub(crate) const TOO_MANY: &str = "ERR max number of clients reached";
 
 impl Connection<Stream> {
     /// Serves the client until either side closes the connection. Returns why it was refused, if it was.
-    pub async fn run(mut self) -> Option<Refusal> {
+    pub(crate) async fn run(mut self) -> Option<Refusal> {
         let Err(mut closed) = self.serve().await;
         if matches!(closed, Closed::Unproven) && self.socket.seat.is_reserved_and_silent() {
             closed = Closed::TooMany;

@@ -65,7 +65,7 @@ const RESERVED: usize = 16;
 const PER_ADDRESS: usize = 4;
 
 /// The HTTP server for probes, metrics, administration and the console.
-pub struct Http {
+pub(crate) struct Http {
     state: State,
     tls: tls::Port,
     limits: Limits,
@@ -74,7 +74,12 @@ pub struct Http {
 
 impl Http {
     /// Creates a server for up to `connections` concurrent connections, with no node attached yet.
-    pub fn new(config: Live, registry: Arc<Registry>, connections: usize, tls: tls::Port) -> Arc<Self> {
+    pub(crate) fn new(
+        config: Live,
+        registry: Arc<Registry>,
+        connections: usize,
+        tls: tls::Port,
+    ) -> Arc<Self> {
         let reserved = connections / RESERVED;
         let limits = Limits {
             connections: connections - reserved,
@@ -88,13 +93,13 @@ impl Http {
     }
 
     /// Attaches the node. Only the first call has an effect.
-    pub fn open(&self, node: Arc<Shared>) {
+    pub(crate) fn open(&self, node: Arc<Shared>) {
         let _ = self.state.node.set(node);
         self.opened.notify_one();
     }
 
     /// Serves requests until the future is dropped, which also closes the connections.
-    pub async fn run(self: Arc<Self>, listener: TcpListener) {
+    pub(crate) async fn run(self: Arc<Self>, listener: TcpListener) {
         let record = async {
             self.opened.notified().await;
             if let Some(node) = self.state.node.get() {

@@ -5,13 +5,13 @@ use crate::session::Session;
 use crate::shared::Shared;
 
 /// The server and connection state available to a local command.
-pub struct Context<'a> {
+pub(crate) struct Context<'a> {
     /// The server.
-    pub shared: &'a Shared,
+    pub(crate) shared: &'a Shared,
     /// The connection's state.
-    pub session: &'a mut Session,
+    pub(crate) session: &'a mut Session,
     /// The connection's entry in the client registry.
-    pub client: &'a Client,
+    pub(crate) client: &'a Client,
 }
 
 impl Context<'_> {

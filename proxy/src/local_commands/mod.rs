@@ -36,7 +36,7 @@ use adapter::command::Flags;
 use adapter::command::arg::is;
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
-pub use context::Context;
+pub(crate) use context::Context;
 pub(crate) use info::is_loading;
 
 use crate::clients::Directive;

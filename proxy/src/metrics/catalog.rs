@@ -230,7 +230,7 @@ pub(super) fn is_sparse(name: &str) -> bool {
 }
 
 /// The buckets of a histogram.
-pub fn bounds(name: &str) -> &'static [f64] {
+pub(crate) fn bounds(name: &str) -> &'static [f64] {
     match find(name).map(|metric| metric.kind) {
         Some(Histogram(bounds)) => bounds,
         _ => LATENCY,

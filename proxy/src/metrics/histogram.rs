@@ -6,7 +6,7 @@ use metrics::HistogramFn;
 
 /// A lock-free histogram with fixed buckets.
 #[derive(Debug)]
-pub struct Histogram {
+pub(crate) struct Histogram {
     bounds: &'static [f64],
     /// One bucket per bound, plus an overflow bucket.
     buckets: Box<[AtomicU64]>,
@@ -16,24 +16,24 @@ pub struct Histogram {
 
 /// A point-in-time copy of a histogram.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// The upper bounds of all buckets except the last, which is unbounded.
-    pub bounds: &'static [f64],
+    pub(crate) bounds: &'static [f64],
     /// How many values each bucket has.
-    pub buckets: Vec<u64>,
+    pub(crate) buckets: Vec<u64>,
     /// The sum of all values.
-    pub sum: f64,
+    pub(crate) sum: f64,
 }
 
 impl Histogram {
     /// Creates an empty histogram with these upper bounds.
-    pub fn new(bounds: &'static [f64]) -> Self {
+    pub(crate) fn new(bounds: &'static [f64]) -> Self {
         let buckets = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Self { bounds, buckets, sum: AtomicU64::new(0f64.to_bits()) }
     }
 
     /// Returns a copy of the current counts.
-    pub fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> Counts {
         Counts {
             bounds: self.bounds,
             buckets: self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect(),
@@ -60,7 +60,7 @@ impl HistogramFn for Histogram {
 
 impl Counts {
     /// The number of samples.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
@@ -73,7 +73,7 @@ impl Counts {
     }
 
     /// The samples recorded since `earlier`.
-    pub fn since(&self, earlier: &Self) -> Self {
+    pub(crate) fn since(&self, earlier: &Self) -> Self {
         let before = |index| earlier.buckets.get(index).copied().unwrap_or(0);
         let more = |(index, count): (usize, &u64)| count.saturating_sub(before(index));
         Self {
@@ -85,7 +85,7 @@ impl Counts {
 
     /// Estimates the quantile `part` (0 to 1) by linear interpolation within a bucket. Samples above the last bound
     /// count as equal to it. Returns `None` if there are no samples.
-    pub fn quantile(&self, part: f64) -> Option<f64> {
+    pub(crate) fn quantile(&self, part: f64) -> Option<f64> {
         let rank = part * self.count() as f64;
         let (mut below, mut low) = (0.0, 0.0);
         for (index, count) in self.buckets.iter().enumerate().filter(|(_, count)| **count > 0) {

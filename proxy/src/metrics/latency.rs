@@ -28,38 +28,38 @@ const EVENTS: [(&str, &str); 5] = [
 
 /// A latency spike. Only the longest in each second is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// Unix time in seconds.
-    pub at: u64,
+    pub(crate) at: u64,
     /// The latency in milliseconds.
-    pub ms: u64,
+    pub(crate) ms: u64,
 }
 
 /// The latency history of one event.
 #[derive(Clone, Debug, Default)]
-pub struct Samples {
+pub(crate) struct Samples {
     /// The most recent samples, oldest first.
-    pub recent: VecDeque<Sample>,
+    pub(crate) recent: VecDeque<Sample>,
     /// The highest latency since the last reset.
-    pub worst_ms: u64,
+    pub(crate) worst_ms: u64,
 }
 
 /// Records latency spikes by event, like Redis's latency monitor.
 #[derive(Debug, Default)]
-pub struct Latency {
+pub(crate) struct Latency {
     config: OnceLock<Live>,
     events: [Mutex<Samples>; EVENTS.len()],
 }
 
 impl Latency {
     /// Sets the configuration that supplies the threshold. Nothing is recorded before this call.
-    pub fn follow(&self, config: &Live) {
+    pub(crate) fn follow(&self, config: &Live) {
         // Servers in one process share the monitor, and the first configuration wins.
         let _ = self.config.set(config.clone());
     }
 
     /// Records the latency of a command, or of a group that ran together.
-    pub fn waited(&self, is_fast: bool, took: Duration) {
+    pub(crate) fn waited(&self, is_fast: bool, took: Duration) {
         self.took(usize::from(is_fast), took);
     }
 
@@ -90,13 +90,13 @@ impl Latency {
     }
 
     /// The events that have samples, with their histories.
-    pub fn all(&self) -> Vec<(&'static str, Samples)> {
+    pub(crate) fn all(&self) -> Vec<(&'static str, Samples)> {
         let known = EVENTS.iter().enumerate().map(|(index, (name, _))| (*name, self.samples(index).clone()));
         known.filter(|(_, samples)| !samples.recent.is_empty()).collect()
     }
 
     /// Clears the selected events, and returns how many of them had samples.
-    pub fn reset(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
+    pub(crate) fn reset(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
         let chosen = EVENTS.iter().enumerate().filter(|(_, (name, _))| is_chosen(name));
         chosen.filter(|(index, _)| !std::mem::take(&mut *self.samples(*index)).recent.is_empty()).count()
     }

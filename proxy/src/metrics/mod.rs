@@ -16,12 +16,12 @@
 
 pub mod catalog;
 mod exporter;
-pub mod histogram;
+pub(crate) mod histogram;
 pub(crate) mod history;
-pub mod latency;
-pub mod performance;
-pub mod registry;
-pub mod text;
+pub(crate) mod latency;
+pub(crate) mod performance;
+pub(crate) mod registry;
+pub(crate) mod text;
 
 use std::sync::{Arc, OnceLock};
 
@@ -30,17 +30,17 @@ use adapter::{Fact, FactValue};
 use raft::Handle;
 
 use crate::shared::Shared;
-pub use registry::Registry;
+pub(crate) use registry::Registry;
 
 static REGISTRY: OnceLock<Arc<Registry>> = OnceLock::new();
 
 /// The registry of the process.
-pub fn registry() -> Arc<Registry> {
+pub(crate) fn registry() -> Arc<Registry> {
     Arc::clone(REGISTRY.get_or_init(Arc::default))
 }
 
 /// Installs the global recorder. Call it early: metric handles created before it remain no-ops.
-pub fn install() -> Arc<Registry> {
+pub(crate) fn install() -> Arc<Registry> {
     let registry = registry();
     if metrics::set_global_recorder(Arc::clone(&registry)).is_err() {
         tracing::debug!("a metrics recorder is already installed");
@@ -63,7 +63,7 @@ pub(crate) fn refresh(shared: &Shared) {
 }
 
 /// Updates the node, storage and process metrics that are sampled on demand.
-pub fn publish(node: &Handle) {
+pub(crate) fn publish(node: &Handle) {
     node.publish_metrics();
     let storage = node.adapter().health();
     metrics::gauge!("raft_proxy_storage_up").set(u8::from(storage.ok));
@@ -106,12 +106,12 @@ fn publish_process() {
 }
 
 /// The resident set size of the process; 0 if it is unavailable.
-pub fn resident_bytes() -> u64 {
+pub(crate) fn resident_bytes() -> u64 {
     resident_now_and_most().0
 }
 
 /// The current and the peak resident set size, in bytes.
-pub fn resident_now_and_most() -> (u64, u64) {
+pub(crate) fn resident_now_and_most() -> (u64, u64) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name| {
         let line = status.lines().find_map(|line| line.strip_prefix(name));

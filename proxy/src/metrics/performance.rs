@@ -37,7 +37,7 @@ impl Totals {
 }
 
 /// Logs a summary at each interval, forever. Returns immediately if the interval is zero.
-pub async fn tell(registry: Arc<Registry>, node: Handle, interval: Duration) {
+pub(crate) async fn tell(registry: Arc<Registry>, node: Handle, interval: Duration) {
     if interval.is_zero() {
         return;
     }

@@ -17,7 +17,7 @@ use super::latency::{Latency, MonitoredHistogram};
 
 /// The value of one series.
 #[derive(Clone, Debug)]
-pub enum Cell {
+pub(crate) enum Cell {
     /// A monotonic counter.
     Counter(Arc<AtomicU64>),
     /// A gauge, stored as the bits of an `f64`.
@@ -39,22 +39,22 @@ impl Cell {
 
 /// A metrics recorder whose values can be read back.
 #[derive(Debug, Default)]
-pub struct Registry {
+pub(crate) struct Registry {
     cells: RwLock<BTreeMap<Key, Cell>>,
     /// The latency monitor.
-    pub latency: Arc<Latency>,
+    pub(crate) latency: Arc<Latency>,
     pub(super) exporter: Arc<Exporter>,
 }
 
 impl Registry {
     /// Returns all series, ordered by name and labels.
-    pub fn cells(&self) -> Vec<(Key, Cell)> {
+    pub(crate) fn cells(&self) -> Vec<(Key, Cell)> {
         let cells = self.cells.read().unwrap_or_else(PoisonError::into_inner);
         cells.iter().map(|(key, cell)| (key.clone(), cell.clone())).collect()
     }
 
     /// The sum of all counters of this name.
-    pub fn total(&self, name: &str) -> u64 {
+    pub(crate) fn total(&self, name: &str) -> u64 {
         let cells = self.cells.read().unwrap_or_else(PoisonError::into_inner);
         let counters =
             cells.iter().filter(|(key, _)| key.name() == name).filter_map(|(_, cell)| match cell {
@@ -65,7 +65,7 @@ impl Registry {
     }
 
     /// The value of the counter or the gauge of this name, if it has no labels; 0 if there is none.
-    pub fn value(&self, name: &'static str) -> f64 {
+    pub(crate) fn value(&self, name: &'static str) -> f64 {
         let cells = self.cells.read().unwrap_or_else(PoisonError::into_inner);
         match cells.get(&Key::from_static_name(name)) {
             Some(Cell::Counter(counter)) => counter.load(Ordering::Relaxed) as f64,
@@ -75,7 +75,7 @@ impl Registry {
     }
 
     /// Registers a counter, and returns a handle that can also be read.
-    pub fn counter(&self, key: &Key) -> Arc<AtomicU64> {
+    pub(crate) fn counter(&self, key: &Key) -> Arc<AtomicU64> {
         match self.find_or_add(key, || Cell::Counter(Arc::default())) {
             Cell::Counter(counter) => counter,
             Cell::Gauge(_) | Cell::Histogram(_) => Arc::default(),
@@ -83,7 +83,7 @@ impl Registry {
     }
 
     /// A histogram that only counts into its buckets, for values that occur too often to buffer each in the exporter.
-    pub fn histogram(&self, key: &Key) -> Arc<Histogram> {
+    pub(crate) fn histogram(&self, key: &Key) -> Arc<Histogram> {
         let new = || Arc::new(Histogram::new(catalog::bounds(key.name())));
         match self.find_or_add(key, || Cell::Histogram(new())) {
             Cell::Histogram(histogram) => histogram,
@@ -92,7 +92,7 @@ impl Registry {
     }
 
     /// The distribution of this name, if it has no labels.
-    pub fn counts(&self, name: &'static str) -> Counts {
+    pub(crate) fn counts(&self, name: &'static str) -> Counts {
         let cells = self.cells.read().unwrap_or_else(PoisonError::into_inner);
         match cells.get(&Key::from_static_name(name)) {
             Some(Cell::Histogram(histogram)) => histogram.counts(),

@@ -11,10 +11,10 @@ use super::histogram::Counts;
 use super::registry::{Cell, Registry};
 
 /// The format's media type.
-pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Renders all metrics, ordered by name.
-pub fn render(registry: &Registry) -> String {
+pub(crate) fn render(registry: &Registry) -> String {
     // The exporter takes no ready-made buckets, so such histograms use only its formatting.
     let mut aggregated = BTreeMap::new();
     for (key, cell) in registry.cells() {

@@ -18,7 +18,7 @@ mod in_log;
 mod joining;
 mod peer_links;
 mod peer_request;
-pub mod storage_events;
+pub(crate) mod storage_events;
 mod subscribed;
 mod subscriptions;
 
@@ -33,13 +33,14 @@ pub(crate) use in_log::LogLink;
 use peer_links::PeerLinks;
 pub use peer_request::PeerSequences;
 use peer_request::{Answer, Call};
-pub use subscribed::Subscribed;
-pub use subscriptions::{Kind, Subscriptions};
+pub(crate) use subscribed::Subscribed;
+pub(crate) use subscriptions::Kind;
+pub use subscriptions::Subscriptions;
 
 /// A node's subscriptions, and its links to the other members.
-pub struct PubSub {
+pub(crate) struct PubSub {
     /// The subscriptions on this node.
-    pub here: Arc<Subscriptions>,
+    pub(crate) here: Arc<Subscriptions>,
     /// The subscriptions of `listen.sentinel` clients, which receive only Sentinel events.
     pub(crate) of_sentinel: Arc<Subscriptions>,
     pub(crate) in_log: Arc<LogLink>,
@@ -47,39 +48,29 @@ pub struct PubSub {
 }
 
 /// The receiver count of a message, with the responses of other members still pending.
-pub struct Receivers {
+pub(crate) struct Receivers {
     here: u64,
     elsewhere: Vec<oneshot::Receiver<Answer>>,
 }
 
 impl PubSub {
     /// Creates the Pub/Sub state, with no subscriptions.
-    pub fn new(handle: Handle) -> Self {
+    pub(crate) fn new(handle: Handle) -> Self {
         let here = Arc::new(Subscriptions::recording_changes());
         let in_log = Arc::new(LogLink::new(handle.clone(), Arc::clone(&here)));
         Self { here, of_sentinel: Arc::default(), in_log, others: PeerLinks::new(handle) }
     }
 
     /// Sends a message to the subscribers on all nodes. It is queued for local subscribers before this returns.
-    pub fn publish(&self, channel: &[u8], message: &[u8], sharded: bool) -> Receivers {
-        self.publish_after(0, channel, message, sharded)
-    }
-
-    /// Like `publish`, but the other nodes first deliver the messages of the log up to `index`.
-    pub(crate) fn publish_after(
-        &self,
-        index: u64,
-        channel: &[u8],
-        message: &[u8],
-        sharded: bool,
-    ) -> Receivers {
+    /// The other nodes first deliver the messages of the log up to `index`.
+    pub(crate) fn publish(&self, index: u64, channel: &[u8], message: &[u8], sharded: bool) -> Receivers {
         let (channel, message) = (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message));
         let here = self.here.publish(&channel, &message, sharded) as u64;
         Receivers { here, elsewhere: self.others.ask(&Call::Publish { channel, message, sharded }, index) }
     }
 
     /// The names that have subscribers on any node, optionally filtered by a pattern.
-    pub async fn names(&self, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Bytes> {
+    pub(crate) async fn names(&self, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Bytes> {
         let pattern = pattern.map(Bytes::copy_from_slice);
         let elsewhere = self.others.ask(&Call::Names { kind, pattern: pattern.clone() }, 0);
         let mut all: BTreeSet<Bytes> = self.here.names(kind, pattern.as_deref()).into_iter().collect();
@@ -92,7 +83,7 @@ impl PubSub {
     }
 
     /// How many clients of all nodes are subscribed to each of these names.
-    pub async fn counts(&self, kind: Kind, names: Vec<Bytes>) -> Vec<u64> {
+    pub(crate) async fn counts(&self, kind: Kind, names: Vec<Bytes>) -> Vec<u64> {
         let mut counts = self.here.counts(kind, &names);
         for answer in self.others.ask(&Call::Counts { kind, names }, 0) {
             if let Ok(Answer::Counts(more)) = answer.await {
@@ -104,7 +95,7 @@ impl PubSub {
 
     /// Before the node's first subscription, catches up with the log so that replayed messages are not delivered. If
     /// that fails, the subscription proceeds anyway.
-    pub async fn follow_log(&self, handle: &Handle) {
+    pub(crate) async fn follow_log(&self, handle: &Handle) {
         if self.here.follows_log() {
             return;
         }
@@ -118,7 +109,7 @@ impl PubSub {
 
 impl Receivers {
     /// The total number of receivers. Members that do not respond in time count as zero.
-    pub async fn count(self) -> u64 {
+    pub(crate) async fn count(self) -> u64 {
         let mut count = self.here;
         for answer in self.elsewhere {
             if let Ok(Answer::Counts(more)) = answer.await {

@@ -9,11 +9,11 @@ use conf::{KeyspaceEvents, Live};
 use crate::pubsub::Subscriptions;
 
 /// A storage listener that publishes events to this node's subscribers. Every node has its own.
-pub struct StorageEvents {
+pub(crate) struct StorageEvents {
     /// The effective configuration.
-    pub config: Live,
+    pub(crate) config: Live,
     /// This node's subscribers.
-    pub subscriptions: Arc<Subscriptions>,
+    pub(crate) subscriptions: Arc<Subscriptions>,
 }
 
 impl Listener for StorageEvents {

@@ -13,7 +13,7 @@ use crate::clients::Client;
 const NAME: usize = 192;
 
 /// A client's subscriptions. Dropping this unsubscribes from all of them.
-pub struct Subscribed {
+pub(crate) struct Subscribed {
     all: Arc<Subscriptions>,
     client: Arc<Client>,
     /// By [`Kind`].
@@ -23,34 +23,34 @@ pub struct Subscribed {
 
 impl Subscribed {
     /// Creates an empty set of subscriptions for `client`.
-    pub fn new(all: &Arc<Subscriptions>, client: &Arc<Client>) -> Self {
+    pub(crate) fn new(all: &Arc<Subscriptions>, client: &Arc<Client>) -> Self {
         let names = std::array::from_fn(|_| BTreeSet::new());
         Self { all: Arc::clone(all), client: Arc::clone(client), names, bytes: 0 }
     }
 
     /// The approximate memory usage of the subscriptions.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// The approximate memory needed to subscribe to `names`.
-    pub fn bytes_of(names: &[&[u8]]) -> usize {
+    pub(crate) fn bytes_of(names: &[&[u8]]) -> usize {
         names.iter().map(|name| name.len() + NAME).sum()
     }
 
     /// Whether the client has no subscriptions.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.names.iter().all(BTreeSet::is_empty)
     }
 
     /// All subscribed channels and patterns.
-    pub fn names(&self) -> impl Iterator<Item = (Kind, &Bytes)> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = (Kind, &Bytes)> {
         let kinds = [Kind::Channel, Kind::Pattern, Kind::Shard];
         kinds.into_iter().flat_map(|kind| self.names[kind as usize].iter().map(move |name| (kind, name)))
     }
 
     /// Subscribes to `names`, and returns one confirmation for each.
-    pub fn add(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
+    pub(crate) fn add(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
         let confirmations = names.iter().map(|name| {
             let name = Bytes::copy_from_slice(name);
             if self.names[kind as usize].insert(name.clone()) {
@@ -69,7 +69,7 @@ impl Subscribed {
     }
 
     /// Unsubscribes from `names`, or from everything of this kind if `names` is empty.
-    pub fn remove(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
+    pub(crate) fn remove(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
         let word = ["unsubscribe", "punsubscribe", "sunsubscribe"][kind as usize];
         let names: Vec<Bytes> = match names {
             [] => self.names[kind as usize].iter().cloned().collect(),

@@ -14,7 +14,7 @@ use crate::clients::Client;
 
 /// The kind of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A channel.
     Channel,
     /// All channels whose names match a pattern.
@@ -25,7 +25,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind of channel that a message goes to.
-    pub fn of_channel(sharded: bool) -> Self {
+    pub(crate) fn of_channel(sharded: bool) -> Self {
         if sharded { Self::Shard } else { Self::Channel }
     }
 }
@@ -123,7 +123,7 @@ impl Subscriptions {
 
     /// Sends a message to the subscribers of its channel, and returns the number of deliveries. A client receives one
     /// copy per matching subscription.
-    pub fn publish(&self, channel: &Bytes, message: &Bytes, sharded: bool) -> usize {
+    pub(crate) fn publish(&self, channel: &Bytes, message: &Bytes, sharded: bool) -> usize {
         let mut joining = self.joining();
         if !joining.is_empty() {
             for (kind, name, client) in joining.take_matching(channel, sharded) {
@@ -161,11 +161,6 @@ impl Subscriptions {
         })
     }
 
-    /// The number of deliveries that a message to this channel would have.
-    pub fn receivers(&self, channel: &Bytes, sharded: bool) -> usize {
-        self.each(channel, sharded, |_, _| {})
-    }
-
     /// Visits the subscribers of a channel, then those of each pattern that it matches, and counts them.
     fn each(
         &self,
@@ -191,12 +186,12 @@ impl Subscriptions {
     }
 
     /// The number of distinct names that have subscribers.
-    pub fn len(&self, kind: Kind) -> usize {
+    pub(crate) fn len(&self, kind: Kind) -> usize {
         self.read()[kind as usize].len()
     }
 
     /// Sets the metrics.
-    pub fn publish_metrics(&self, clients: usize) {
+    pub(crate) fn publish_metrics(&self, clients: usize) {
         metrics::gauge!("raft_proxy_pubsub_clients").set(clients as f64);
         metrics::gauge!("raft_proxy_pubsub_channels").set(self.len(Kind::Channel) as f64);
         metrics::gauge!("raft_proxy_pubsub_patterns").set(self.len(Kind::Pattern) as f64);
@@ -217,7 +212,7 @@ impl Subscriptions {
     }
 
     /// Whether messages from the log are delivered. They are not during the replay after a restart.
-    pub fn follows_log(&self) -> bool {
+    pub(crate) fn follows_log(&self) -> bool {
         self.follows_log.load(Relaxed)
     }
 

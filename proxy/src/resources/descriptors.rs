@@ -26,17 +26,17 @@ const ENOUGH: u64 = 1024;
 
 /// The file descriptor budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Descriptors {
+pub(crate) struct Descriptors {
     /// The limit of the process.
-    pub limit: u64,
+    pub(crate) limit: u64,
     /// The maximum number of client connections.
-    pub clients: usize,
+    pub(crate) clients: usize,
     /// The maximum number of open storage files.
-    pub files: usize,
+    pub(crate) files: usize,
     /// The maximum number of HTTP connections.
-    pub http: usize,
+    pub(crate) http: usize,
     /// The descriptors reserved for connections to and from other members.
-    pub peers: usize,
+    pub(crate) peers: usize,
 }
 
 /// The limit is so low that a node could not work.
@@ -45,13 +45,13 @@ pub struct Descriptors {
     "the limit of open files is {limit}: too low for the files of the storage, the other members and clients; set it to \
      {ENOUGH} or more (ulimit -n, LimitNOFILE)"
 )]
-pub struct TooFew {
+pub(crate) struct TooFew {
     limit: u64,
 }
 
 impl Descriptors {
     /// Raises the soft limit to the hard limit, and divides it.
-    pub fn of_process(config: &ClusterConfig) -> Result<Self, TooFew> {
+    pub(crate) fn of_process(config: &ClusterConfig) -> Result<Self, TooFew> {
         let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else {
             tracing::warn!("the limit of open files cannot be read; {ENOUGH} is assumed");
             return Self::divide(ENOUGH, config);
@@ -87,13 +87,13 @@ impl Descriptors {
     }
 
     /// Caps the configured limits at the budget.
-    pub fn lower(&self, config: &mut ClusterConfig) {
+    pub(crate) fn lower(&self, config: &mut ClusterConfig) {
         config.limits.max_clients = config.limits.max_clients.min(self.clients);
         config.storage.max_open_files = config.storage.max_open_files.min(self.files);
     }
 
     /// Logs a warning for each configured limit that was lowered.
-    pub fn tell(&self, asked: &ClusterConfig) {
+    pub(crate) fn tell(&self, asked: &ClusterConfig) {
         let Self { limit, clients, files, .. } = *self;
         if asked.limits.max_clients > clients {
             tracing::warn!(

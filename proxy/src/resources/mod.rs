@@ -9,5 +9,5 @@
 
 pub(crate) mod available_memory;
 pub(crate) mod caches;
-pub mod descriptors;
+pub(crate) mod descriptors;
 pub(crate) mod freed_memory;

@@ -6,11 +6,15 @@
 
 /// A quote is not closed, or a closing quote is not followed by whitespace.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Unbalanced;
+pub(crate) struct Unbalanced;
 
 /// Splits a line into words, unescaping them in place (a word never grows). Adds the start and the end of each,
 /// both shifted by `offset`, to `words`.
-pub fn split(line: &mut [u8], offset: usize, words: &mut Vec<(usize, usize)>) -> Result<(), Unbalanced> {
+pub(crate) fn split(
+    line: &mut [u8],
+    offset: usize,
+    words: &mut Vec<(usize, usize)>,
+) -> Result<(), Unbalanced> {
     // Redis reads the line as a C string, so everything after a zero byte is ignored.
     let length = memchr::memchr(0, line).unwrap_or(line.len());
     let line = &mut line[..length];

@@ -5,11 +5,11 @@
 
 pub(crate) mod client;
 pub(crate) mod errors;
-pub mod inline;
+pub(crate) mod inline;
 pub(crate) mod lookup;
 pub mod output;
 pub mod reply;
-pub mod request;
+mod request;
 
 pub use output::Output;
 pub use reply::Protocol;

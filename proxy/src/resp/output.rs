@@ -6,7 +6,7 @@ use std::io::IoSlice;
 use bytes::{Buf, Bytes, BytesMut};
 
 /// Bulk strings of at least this size are not copied.
-pub const LARGE: usize = 16 * 1024;
+pub(crate) const LARGE: usize = 16 * 1024;
 /// At this size the buffer is sealed and a new one started, so that growth does not copy earlier replies.
 const CHUNK: usize = 64 * 1024;
 /// The maximum number of chunks per vectored write.
@@ -42,7 +42,7 @@ impl Output {
     }
 
     /// The length and capacity of the open buffer.
-    pub fn open_bytes(&self) -> (usize, usize) {
+    pub(crate) fn open_bytes(&self) -> (usize, usize) {
         (self.open.len(), self.open.capacity())
     }
 

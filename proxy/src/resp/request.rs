@@ -98,12 +98,12 @@ impl Requests {
     }
 
     /// The bytes of all commands on the wire.
-    pub fn wire_bytes(&self) -> usize {
+    pub(crate) fn wire_bytes(&self) -> usize {
         self.bytes.len()
     }
 
     /// The bytes of all arguments of all commands.
-    pub fn arg_bytes(&self) -> usize {
+    pub(crate) fn arg_bytes(&self) -> usize {
         self.arg_bytes
     }
 
@@ -224,7 +224,7 @@ impl RequestParser {
     }
 
     /// Bytes that have arrived and are not parsed yet.
-    pub fn unparsed(&self) -> usize {
+    pub(crate) fn unparsed(&self) -> usize {
         self.buffer.len() - self.at
     }
 
@@ -239,7 +239,7 @@ impl RequestParser {
     }
 
     /// The bytes of the arguments of the command that is not complete.
-    pub fn arg_bytes(&self) -> usize {
+    pub(crate) fn arg_bytes(&self) -> usize {
         self.arg_bytes
     }
 

@@ -31,7 +31,7 @@ use crate::shared::Shared;
 use crate::users::protection;
 
 /// How long connections have at shutdown to finish their current pipeline.
-pub const DRAIN: Duration = Duration::from_secs(5);
+pub(crate) const DRAIN: Duration = Duration::from_secs(5);
 /// The number of local connections allowed beyond `max_clients`, for administration.
 const RESERVED: usize = 16;
 /// The reply to a client beyond `max_clients_per_address`.
@@ -52,17 +52,17 @@ impl Server {
     }
 
     /// Sets the TLS configuration for client connections.
-    pub fn over(self, tls: tls::Port) -> Self {
+    pub(crate) fn over(self, tls: tls::Port) -> Self {
         Self { tls, ..self }
     }
 
     /// The state that all connections share.
-    pub fn shared(&self) -> Arc<Shared> {
+    pub(crate) fn shared(&self) -> Arc<Shared> {
         Arc::clone(&self.shared)
     }
 
     /// The number of connections.
-    pub fn clients(&self) -> usize {
+    pub(crate) fn clients(&self) -> usize {
         self.shared.clients.len()
     }
 

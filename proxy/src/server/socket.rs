@@ -7,7 +7,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 /// The silence after which the kernel probes whether a client still exists (Redis's `tcp-keepalive`).
-pub const KEEPALIVE: Duration = Duration::from_secs(300);
+pub(crate) const KEEPALIVE: Duration = Duration::from_secs(300);
 
 /// Sets `TCP_NODELAY`, and enables keepalive to detect dead clients.
 pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {

@@ -18,9 +18,9 @@ use crate::tracking::Tracker;
 use crate::users::{Credentials, SessionUser, Users};
 
 /// The state that a client changes with its own commands.
-pub struct Session {
+pub(crate) struct Session {
     /// Whether the client has authenticated, or connected while no password was required.
-    pub authenticated: bool,
+    pub(crate) authenticated: bool,
     /// The client's ACL user.
     pub(crate) user: SessionUser,
     /// The client's credentials, kept only while authentication is provisional.
@@ -30,39 +30,39 @@ pub struct Session {
     /// The last [ACL change](Users::changes) that the connection observed; 0 before its first check.
     pub(crate) users_seen: u64,
     /// The protocol version that replies are written in.
-    pub protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// `CLIENT REPLY OFF`.
-    pub muted: bool,
+    pub(crate) muted: bool,
     /// The reply to the current command is suppressed.
-    pub skip: bool,
+    pub(crate) skip: bool,
     /// `CLIENT REPLY SKIP`: the next command is not answered.
-    pub skip_next: bool,
+    pub(crate) skip_next: bool,
     /// The client has asked for the cluster topology or sent `READONLY`, so it can follow redirects.
-    pub cluster_aware: bool,
+    pub(crate) cluster_aware: bool,
     /// Whether the client connected to `listen.sentinel`.
     pub(crate) is_sentinel: bool,
     /// Whether the client is the console, which cannot follow redirects.
     pub(crate) is_in_process: bool,
     /// The connection is closed once the reply is written.
-    pub closing: bool,
+    pub(crate) closing: bool,
     /// The backups that this connection started. They are released when it closes.
-    pub snapshots: Vec<Hold>,
+    pub(crate) snapshots: Vec<Hold>,
     /// The state of the client's replication handshake.
     pub(crate) handshake: Option<Box<Handshake>>,
     /// The consistency level of the client's reads.
-    pub consistency: Consistency,
+    pub(crate) consistency: Consistency,
     /// Whether the client set the level with `RAFT.CONSISTENCY`.
     pub(crate) has_chosen_consistency: bool,
     /// The session token: an upper bound on the log indices that this connection has written or read.
-    pub seen: u64,
+    pub(crate) seen: u64,
     /// The log index of the last acknowledged write; 0 for none.
-    pub written: u64,
+    pub(crate) written: u64,
     /// The `WATCH` state.
     pub(crate) watched: Watched,
     /// The client asked for the unsupported script debugger, so its scripts are rejected.
     pub(crate) debugs: bool,
     /// The selected database.
-    pub database: u8,
+    pub(crate) database: u8,
     /// The commands queued since `MULTI`.
     pub(crate) transaction: Option<Box<Transaction>>,
     /// The `CLIENT TRACKING` state.
@@ -115,13 +115,13 @@ impl Session {
     }
 
     /// Records an acknowledged write at `index`.
-    pub fn wrote(&mut self, index: u64) {
+    pub(crate) fn wrote(&mut self, index: u64) {
         self.written = self.written.max(index);
         self.saw(index);
     }
 
     /// Advances the session token to at least `index`.
-    pub fn saw(&mut self, index: u64) {
+    pub(crate) fn saw(&mut self, index: u64) {
         self.seen = self.seen.max(index);
     }
 
@@ -147,17 +147,17 @@ impl Session {
     }
 
     /// Whether the client's consistency level lets this node serve reads without the leader.
-    pub fn reads_here(&self) -> bool {
+    pub(crate) fn reads_here(&self) -> bool {
         !self.consistency.is_linearizable()
     }
 
     /// Whether the reply to the current command is sent.
-    pub fn answers(&self) -> bool {
+    pub(crate) fn answers(&self) -> bool {
         !self.muted && !self.skip
     }
 
     /// Advances the one-command flags of `CLIENT REPLY SKIP` and `CLIENT CACHING` after a command.
-    pub fn next_command(&mut self, args: &[&[u8]]) {
+    pub(crate) fn next_command(&mut self, args: &[&[u8]]) {
         self.skip = std::mem::take(&mut self.skip_next);
         if self.tracker.is_caching && self.transaction.is_none() && !arg::is(args[0], "client") {
             self.tracker.is_caching = false;

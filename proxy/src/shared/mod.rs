@@ -37,13 +37,13 @@ use crate::users::Users;
 use crate::{backup, metrics};
 
 /// The server state that all connections share.
-pub struct Shared {
+pub(crate) struct Shared {
     /// Consensus and the storage.
-    pub handle: Handle,
+    pub(crate) handle: Handle,
     cluster: ClusterView,
     large_writes: command_limits::LargeWrites,
     /// The adoption of the storage's existing data.
-    pub adoption: Arc<Adoption>,
+    pub(crate) adoption: Arc<Adoption>,
     /// The data limit, and eviction.
     pub(crate) eviction: Arc<Eviction>,
     /// The state of scheduled backups.
@@ -52,14 +52,14 @@ pub struct Shared {
     pub(crate) sources_changed: Notify,
 
     /// The current configuration.
-    pub config: Live,
+    pub(crate) config: Live,
     /// Changes the configuration.
-    pub reloader: Arc<Reloader>,
+    pub(crate) reloader: Arc<Reloader>,
     /// The options that are set for the whole cluster.
     pub(crate) settings: Arc<ClusterSettings>,
 
     /// The registry of connections.
-    pub clients: Arc<Clients>,
+    pub(crate) clients: Arc<Clients>,
     /// The ACL users.
     pub(crate) users: Users,
     /// The clients that wait for an element.
@@ -67,7 +67,7 @@ pub struct Shared {
     /// The keys that clients cache.
     pub(crate) tracking: Arc<Tracking>,
     /// Subscriptions, and messages to other nodes.
-    pub pubsub: PubSub,
+    pub(crate) pubsub: PubSub,
     /// The clients that are stock replicas.
     pub(crate) replicas: Arc<Replicas>,
     /// The state of Sentinel announcements.
@@ -78,11 +78,11 @@ pub struct Shared {
     pub(crate) slices: SliceQueue,
 
     /// The audit log.
-    pub audit: Audit,
+    pub(crate) audit: Audit,
     /// The counters.
-    pub stats: Arc<Stats>,
+    pub(crate) stats: Arc<Stats>,
     /// `LATENCY`.
-    pub latency: Arc<Latency>,
+    pub(crate) latency: Arc<Latency>,
     /// `SLOWLOG`.
     pub(crate) slow_log: SlowLog,
     /// `MONITOR`.
@@ -93,16 +93,16 @@ pub struct Shared {
     /// The resident memory when the server was created.
     pub(crate) startup_bytes: u64,
     /// When the server was started.
-    pub started: Instant,
+    pub(crate) started: Instant,
     /// 40 hexadecimal digits that change with every start.
-    pub run_id: String,
+    pub(crate) run_id: String,
     /// The snapshots of `BGSAVE` and `BGREWRITEAOF`.
     pub(crate) save_queue: SaveQueue,
 }
 
 impl Shared {
     /// A server that has no connections yet.
-    pub fn new(handle: Handle, reloader: Arc<Reloader>) -> Self {
+    pub(crate) fn new(handle: Handle, reloader: Arc<Reloader>) -> Self {
         let (config, audit) = (reloader.live().clone(), reloader.audit().clone());
         audit.follow(&handle);
         let registry = metrics::registry();
@@ -151,7 +151,7 @@ impl Shared {
     }
 
     /// Whether this node is part of a cluster, or waits to be.
-    pub fn is_clustered(&self) -> bool {
+    pub(crate) fn is_clustered(&self) -> bool {
         self.config.load().cluster.enabled && self.handle.status().role != Role::Standalone
     }
 
@@ -161,22 +161,22 @@ impl Shared {
     }
 
     /// The `redis_mode` that clients are shown.
-    pub fn mode(&self) -> &'static str {
+    pub(crate) fn mode(&self) -> &'static str {
         if self.shows_cluster() { "cluster" } else { "standalone" }
     }
 
     /// Whether the cluster has reached a version, as far as this node has applied the log.
-    pub fn has_version(&self, version: u16) -> bool {
+    pub(crate) fn has_version(&self, version: u16) -> bool {
         self.cluster.has_version(version)
     }
 
     /// The cluster version to build an entry for.
-    pub fn cluster_version(&self) -> u16 {
+    pub(crate) fn cluster_version(&self) -> u16 {
         self.cluster.version()
     }
 
     /// The recent state of all members.
-    pub async fn members(&self) -> Vec<MemberStatus> {
+    pub(crate) async fn members(&self) -> Vec<MemberStatus> {
         self.cluster.members().await
     }
 }

@@ -52,19 +52,19 @@ impl Calls {
 }
 
 /// A command's statistics since the last `CONFIG RESETSTAT`.
-pub struct Seen<'a> {
+pub(crate) struct Seen<'a> {
     /// `get`, `client|id`.
-    pub name: &'a str,
+    pub(crate) name: &'a str,
     /// How long each call took, in seconds.
-    pub calls: Counts,
+    pub(crate) calls: Counts,
     /// Calls rejected before execution.
-    pub rejected: u64,
+    pub(crate) rejected: u64,
     /// Calls that were answered with an error.
-    pub failed: u64,
+    pub(crate) failed: u64,
 }
 
 /// The statistics of all commands.
-pub struct CommandStats(HashMap<usize, Calls>);
+pub(crate) struct CommandStats(HashMap<usize, Calls>);
 
 impl CommandStats {
     pub(super) fn new(registry: &Registry) -> Self {
@@ -79,7 +79,7 @@ impl CommandStats {
     }
 
     /// Counts `times` calls of a command, each with the latency `took`.
-    pub fn called(&self, spec: &'static Spec, times: u64, took: Duration) {
+    pub(crate) fn called(&self, spec: &'static Spec, times: u64, took: Duration) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.count.fetch_add(times, Relaxed);
             calls.duration.record_many(took.as_secs_f64(), times as usize);
@@ -87,21 +87,21 @@ impl CommandStats {
     }
 
     /// Counts `times` failed calls.
-    pub fn failed(&self, spec: &'static Spec, times: u64) {
+    pub(crate) fn failed(&self, spec: &'static Spec, times: u64) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.failed.fetch_add(times, Relaxed);
         }
     }
 
     /// Counts a call that was rejected before execution.
-    pub fn rejected(&self, spec: &'static Spec) {
+    pub(crate) fn rejected(&self, spec: &'static Spec) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.rejected.fetch_add(1, Relaxed);
         }
     }
 
     /// The statistics of the commands that were called or rejected, sorted by name.
-    pub fn seen(&self) -> Vec<Seen<'_>> {
+    pub(crate) fn seen(&self) -> Vec<Seen<'_>> {
         let mut seen: Vec<_> = self.0.values().map(Calls::seen).collect();
         seen.retain(|seen| seen.calls.count() + seen.rejected > 0);
         seen.sort_unstable_by_key(|seen| seen.name);

@@ -44,7 +44,7 @@ const KINDS: &[&str] = &[
 const MAX_CUSTOM_CODES: usize = 128;
 
 /// Error reply counters by error code.
-pub struct ErrorStats {
+pub(crate) struct ErrorStats {
     known: Vec<(AtomicU64, Counter)>,
     others: Mutex<BTreeMap<String, u64>>,
 }
@@ -58,13 +58,13 @@ impl ErrorStats {
     }
 
     /// Counts an error reply.
-    pub fn add(&self, text: &str) {
+    pub(crate) fn add(&self, text: &str) {
         // A single word is a message without a code.
         self.add_many(text.split_once(' ').map_or("ERR", |(word, _)| word), 1);
     }
 
     /// Counts error replies of one kind.
-    pub fn add_many(&self, word: &str, times: u64) {
+    pub(crate) fn add_many(&self, word: &str, times: u64) {
         let place = KINDS.iter().position(|kind| *kind == word);
         if place.is_none() {
             let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
@@ -81,7 +81,7 @@ impl ErrorStats {
     }
 
     /// The nonzero counts, sorted by error code.
-    pub fn seen(&self) -> BTreeMap<String, u64> {
+    pub(crate) fn seen(&self) -> BTreeMap<String, u64> {
         let mut all = self.others.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let known = KINDS.iter().zip(&self.known).filter(|(kind, _)| **kind != "OTHER");
         all.extend(known.map(|(kind, (count, _))| ((*kind).to_owned(), count.load(Relaxed))));

@@ -8,10 +8,10 @@
 //! | [`slow_log`], [`monitors`] | `SLOWLOG` and `MONITOR` |
 //! | [`script_calls`] | counts and shows the commands that scripts call |
 
-pub mod commands;
-pub mod errors;
+pub(crate) mod commands;
+pub(crate) mod errors;
 pub(crate) mod monitors;
-pub mod rates;
+pub(crate) mod rates;
 pub(crate) mod script_calls;
 pub(crate) mod slow_log;
 
@@ -27,7 +27,7 @@ use self::rates::{Rates, Totals};
 use crate::metrics::Registry;
 
 /// A counter that `CONFIG RESETSTAT` can reset. Its metric stays monotonic.
-pub struct Count {
+pub(crate) struct Count {
     value: AtomicU64,
     metric: Option<Counter>,
 }
@@ -43,7 +43,7 @@ impl Count {
     }
 
     /// Increments the counter and its metric.
-    pub fn add(&self, amount: u64) {
+    pub(crate) fn add(&self, amount: u64) {
         self.value.fetch_add(amount, Ordering::Relaxed);
         if let Some(metric) = &self.metric {
             metric.increment(amount);
@@ -51,7 +51,7 @@ impl Count {
     }
 
     /// The value since the last reset.
-    pub fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.value.load(Ordering::Relaxed)
     }
 
@@ -61,37 +61,37 @@ impl Count {
 }
 
 /// All counters of a server.
-pub struct Stats {
+pub(crate) struct Stats {
     /// Connections that were accepted.
-    pub connections: Count,
+    pub(crate) connections: Count,
     /// Connections rejected by a client limit or by protected mode.
-    pub rejected: Count,
+    pub(crate) rejected: Count,
     /// Full synchronizations started for replicas.
-    pub full_syncs: Count,
+    pub(crate) full_syncs: Count,
     /// Requests to resume a stream that were accepted.
-    pub partial_syncs: Count,
+    pub(crate) partial_syncs: Count,
     /// Those that were refused.
-    pub refused_partial_syncs: Count,
+    pub(crate) refused_partial_syncs: Count,
     /// Commands that were answered, and those that scripts have called.
-    pub commands: Count,
+    pub(crate) commands: Count,
     /// Bytes that came in as commands.
-    pub input_bytes: Count,
+    pub(crate) input_bytes: Count,
     /// Bytes that went out as replies.
-    pub output_bytes: Count,
+    pub(crate) output_bytes: Count,
     /// Error replies.
-    pub errors: Count,
+    pub(crate) errors: Count,
     /// Connections that were closed because they broke the protocol.
-    pub protocol_errors: Count,
+    pub(crate) protocol_errors: Count,
     /// Connections closed because a request exceeded `limits.query_buffer_bytes`. They are protocol errors too.
-    pub oversized_requests: Count,
+    pub(crate) oversized_requests: Count,
     /// Key lookups by reads that found the key.
-    pub hits: Count,
+    pub(crate) hits: Count,
     /// Key lookups by reads that found no key.
-    pub misses: Count,
+    pub(crate) misses: Count,
     /// Calls by command.
-    pub by_command: CommandStats,
+    pub(crate) by_command: CommandStats,
     /// Errors by kind.
-    pub by_kind: ErrorStats,
+    pub(crate) by_kind: ErrorStats,
     rates: Rates,
     connected: Gauge,
     writes: Histogram,
@@ -108,7 +108,7 @@ pub struct Stats {
 
 impl Stats {
     /// Registers the metrics with the recorder that is installed at this moment.
-    pub fn new(registry: &Registry) -> Self {
+    pub(crate) fn new(registry: &Registry) -> Self {
         Self {
             connections: Count::of(metrics::counter!("raft_proxy_connections_total")),
             rejected: Count::of(metrics::counter!("raft_proxy_rejected_connections_total")),
@@ -137,43 +137,43 @@ impl Stats {
     }
 
     /// Counts a new connection.
-    pub fn connected(&self) {
+    pub(crate) fn connected(&self) {
         self.connections.add(1);
         self.connected.increment(1);
     }
 
     /// Counts a closed connection.
-    pub fn disconnected(&self) {
+    pub(crate) fn disconnected(&self) {
         self.connected.decrement(1);
     }
 
     /// Counts a rejected connection.
-    pub fn turned_away(&self) {
+    pub(crate) fn turned_away(&self) {
         self.rejected.add(1);
     }
 
     /// Counts a protocol error.
-    pub fn protocol_error(&self) {
+    pub(crate) fn protocol_error(&self) {
         self.protocol_errors.add(1);
     }
 
     /// Records the latency of a group of writes.
-    pub fn wrote(&self, took: Duration) {
+    pub(crate) fn wrote(&self, took: Duration) {
         self.writes.record(took);
     }
 
     /// Records the latency of a group of reads.
-    pub fn read(&self, took: Duration) {
+    pub(crate) fn read(&self, took: Duration) {
         self.reads.record(took);
     }
 
     /// Takes a throughput sample if one is due. Called after each pipeline.
-    pub fn worked(&self, now: Instant) {
+    pub(crate) fn worked(&self, now: Instant) {
         self.rates.note(now, || self.totals());
     }
 
     /// Commands, input bytes and output bytes per second.
-    pub fn rates(&self) -> [f64; 3] {
+    pub(crate) fn rates(&self) -> [f64; 3] {
         self.rates.now(Instant::now(), self.totals())
     }
 
@@ -182,27 +182,27 @@ impl Stats {
     }
 
     /// How many keys have expired since the counts were reset.
-    pub fn expired(&self, activity: &Activity) -> u64 {
+    pub(crate) fn expired(&self, activity: &Activity) -> u64 {
         activity.expired().saturating_sub(self.expired_before.load(Ordering::Relaxed))
     }
 
     /// How many keys were evicted since the counts were reset.
-    pub fn evicted(&self, activity: &Activity) -> u64 {
+    pub(crate) fn evicted(&self, activity: &Activity) -> u64 {
         activity.evicted().saturating_sub(self.evicted_before.load(Ordering::Relaxed))
     }
 
     /// How many scripts were evicted since the counts were reset.
-    pub fn evicted_scripts(&self, activity: &Activity) -> u64 {
+    pub(crate) fn evicted_scripts(&self, activity: &Activity) -> u64 {
         activity.evicted_scripts().saturating_sub(self.evicted_scripts_before.load(Ordering::Relaxed))
     }
 
     /// How many keys were freed lazily since the counts were reset.
-    pub fn freed_later(&self, activity: &Activity) -> u64 {
+    pub(crate) fn freed_later(&self, activity: &Activity) -> u64 {
         activity.freed_later().saturating_sub(self.freed_before.load(Ordering::Relaxed))
     }
 
     /// Resets the counters, for `CONFIG RESETSTAT`.
-    pub fn reset(&self, activity: &Activity) {
+    pub(crate) fn reset(&self, activity: &Activity) {
         for count in [
             &self.connections,
             &self.rejected,

@@ -14,10 +14,10 @@ const WINDOW: Duration = Duration::from_millis(1600);
 const MAX_SAMPLES: usize = 16;
 
 /// The totals of commands, input bytes and output bytes.
-pub type Totals = [u64; 3];
+pub(crate) type Totals = [u64; 3];
 
 /// Recent samples of the totals, from which rates are computed.
-pub struct Rates {
+pub(crate) struct Rates {
     began: Instant,
     /// When the next sample is due, in milliseconds since `began`.
     next: AtomicU64,
@@ -30,7 +30,7 @@ impl Rates {
     }
 
     /// Records a sample if one is due.
-    pub fn note(&self, now: Instant, totals: impl FnOnce() -> Totals) {
+    pub(crate) fn note(&self, now: Instant, totals: impl FnOnce() -> Totals) {
         let since = |now: Instant| now.saturating_duration_since(self.began).as_millis() as u64;
         let next = self.next.load(Relaxed);
         if since(now) < next
@@ -46,7 +46,7 @@ impl Rates {
     }
 
     /// The current rate per second of each total.
-    pub fn now(&self, now: Instant, totals: Totals) -> [f64; 3] {
+    pub(crate) fn now(&self, now: Instant, totals: Totals) -> [f64; 3] {
         let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = samples.iter().find(|(at, _)| now.saturating_duration_since(*at) <= WINDOW);
         // No recent sample means that the server was idle.

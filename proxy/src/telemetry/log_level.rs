@@ -3,7 +3,7 @@
 //! A target is a prefix of a module path: `raft=warn` matches the crates `raft` and `raft_proxy`, and `raft::node=warn`
 //! matches one module. The filter is global to the process.
 
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use conf::expected::Expected;
 use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
@@ -14,34 +14,18 @@ use tracing_subscriber::reload::{Handle, Layer};
 /// The expected syntax, for error messages.
 const WANTED: &str = "error, warn, info, debug or off, also by target as in info,openraft=warn";
 
-/// The current filter's text and its reload handle.
-struct Levels {
-    text: Mutex<String>,
-    handle: Handle<Targets, Registry>,
-}
-
-static LEVELS: OnceLock<Levels> = OnceLock::new();
-
-/// The current filter as it was given; empty before logging starts.
-pub fn get() -> String {
-    LEVELS
-        .get()
-        .map_or_else(String::new, |levels| levels.text.lock().unwrap_or_else(PoisonError::into_inner).clone())
-}
+/// The reload handle of the current filter.
+static FILTER: OnceLock<Handle<Targets, Registry>> = OnceLock::new();
 
 /// Replaces the filter. Before logging starts, only validates it.
-pub fn set(text: &str) -> Result<(), Expected> {
+pub(crate) fn set(text: &str) -> Result<(), Expected> {
     let targets = parse(text)?;
-    let Some(levels) = LEVELS.get() else { return Ok(()) };
-    // Hold the lock across both updates, so that concurrent calls keep the text and the filter consistent.
-    let mut known = levels.text.lock().unwrap_or_else(PoisonError::into_inner);
-    levels.handle.reload(targets).map_err(|error| Expected::from(format!("changeable ({error})")))?;
-    text.clone_into(&mut known);
-    Ok(())
+    let Some(filter) = FILTER.get() else { return Ok(()) };
+    filter.reload(targets).map_err(|error| Expected::from(format!("changeable ({error})")))
 }
 
 /// Validates a filter.
-pub fn check(text: &str) -> Result<(), Expected> {
+pub(crate) fn check(text: &str) -> Result<(), Expected> {
     parse(text).map(drop)
 }
 
@@ -49,7 +33,7 @@ pub fn check(text: &str) -> Result<(), Expected> {
 pub(super) fn filter(text: &str) -> Result<Layer<Targets, Registry>, Expected> {
     let (filter, handle) = Layer::new(parse(text)?);
     // If logging has already started, the second start fails and this filter is unused.
-    let _ = LEVELS.set(Levels { text: Mutex::new(text.to_owned()), handle });
+    let _ = FILTER.set(handle);
     Ok(filter)
 }
 

@@ -13,7 +13,7 @@
 //! A process has one log, so its state is global.
 
 mod libraries;
-pub mod log_level;
+pub(crate) mod log_level;
 mod log_writer;
 pub(crate) mod redacted;
 mod repeated;
@@ -39,7 +39,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 static WRITER: OnceLock<LogWriter> = OnceLock::new();
 
 /// Starts logging for the whole process.
-pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
+pub(crate) fn start(loaded: &Loaded) -> Result<(), ConfigError> {
     let log = &loaded.config.log;
     let filter = log_level::filter(&log.level);
     let filter = filter
@@ -77,21 +77,21 @@ pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
 }
 
 /// Applies the reloadable rotation limits of `[log]`. Levels are set separately.
-pub fn apply(log: &Log) {
+pub(crate) fn apply(log: &Log) {
     if let Some(writer) = WRITER.get() {
         writer.bound(bounds(log));
     }
 }
 
 /// Reopens the log file by its path, for external rotation.
-pub fn reopen() {
+pub(crate) fn reopen() {
     if let Some(writer) = WRITER.get() {
         writer.reopen();
     }
 }
 
 /// Waits, with a timeout, until all queued lines are written.
-pub fn flush() {
+pub(crate) fn flush() {
     if let Some(writer) = WRITER.get() {
         writer.flush(FLUSH_TIMEOUT);
     }

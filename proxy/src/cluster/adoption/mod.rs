@@ -59,7 +59,7 @@ const COPIES: u64 = 3;
 
 /// Why an adoption failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum AdoptionError {
+pub(crate) enum AdoptionError {
     /// The adoption task exited without a result.
     #[error("it was interrupted")]
     BrokenOff,
@@ -104,7 +104,7 @@ impl Limits {
 
 /// The adoption that runs on this node, if there is one.
 #[derive(Default)]
-pub struct Adoption {
+pub(crate) struct Adoption {
     result: Mutex<Option<watch::Receiver<Option<End>>>>,
     pub(crate) gate: Gate,
     /// Held by an adoption, and by each step of [`gate::run`].
@@ -155,7 +155,7 @@ impl Adoption {
     }
 
     /// Aborts an adoption started by any node. While that node is a member, the cluster stays reserved for its data.
-    pub async fn abort(&self, handle: &Handle) -> End {
+    pub(crate) async fn abort(&self, handle: &Handle) -> End {
         let State { token, node, complete, .. } = state(handle).await?.ok_or(AdoptionError::NotBegun)?;
         let is_member = node == handle.status().id || handle.others().contains(&node);
         if complete || !is_member {
@@ -183,7 +183,7 @@ impl Adoption {
 }
 
 /// Reads the storage's data without adopting it, and reports its size, the expected cost and every obstacle.
-pub async fn dry_run(handle: &Handle) -> Result<Reply, AdoptionError> {
+pub(crate) async fn dry_run(handle: &Handle) -> Result<Reply, AdoptionError> {
     let nothing = || AdoptionError::NothingToAdopt(handle.status().storage_kind);
     let (source, began) = (handle.adapter().import_source().ok_or_else(nothing)?, Instant::now());
     let mut survey = source.dry_run().await?;

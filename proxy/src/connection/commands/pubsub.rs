@@ -207,7 +207,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (after, sharded) =
             (self.publisher.last_logged_message(&self.caller), found.spec.name == "spublish");
         self.caller.shared.pubsub.in_log.delivered(after).await;
-        let receivers = self.caller.shared.pubsub.publish_after(after, args[1], args[2], sharded);
+        let receivers = self.caller.shared.pubsub.publish(after, args[1], args[2], sharded);
         let none = || Published { began: Instant::now(), receivers: Vec::new() };
         let published = self.publisher.pending.get_or_insert_with(none);
         published.receivers.push(receivers);
