@@ -1,7 +1,6 @@
 //! Multiple databases: compared with Redis, and replicated to every node.
 
-use redis::Value;
-use tests::ask::{ask, text_of, wait_for};
+use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::differential::resp::Frame;
 use tests::differential::server::RedisServer;

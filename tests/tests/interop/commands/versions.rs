@@ -3,6 +3,7 @@
 use adapter::Reply;
 use adapter::batch::{Batch, CommandBuffer};
 use adapter::command::run_batch;
+use adapter::command::scripting::{SCRIPT, ScriptContext};
 use adapter::memory::MemoryKeyspace;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
@@ -78,6 +79,30 @@ fn an_old_entry_with_a_newer_option_replays_to_its_old_error() {
     assert_eq!((apply(4, &bad_range), apply(5, &bad_range).is_error()), (Reply::Integer(0), true));
     let load: [&[u8]; 3] = [b"FUNCTION", b"LOAD", LIBRARY];
     assert_eq!((apply(4, &load).is_error(), apply(5, &load)), (true, Reply::bulk(b"valkey")));
+}
+
+/// The reply to a script in an entry of cluster version 4. `line` has its arguments.
+fn apply_old_script(script: &str, line: &str) -> Reply {
+    let context = ScriptContext { version: 4, ..ScriptContext::default() }.encode();
+    let mut args: Vec<&[u8]> = vec![SCRIPT.as_bytes(), &context, b"EVAL", script.as_bytes(), b"0"];
+    args.extend(line.split_whitespace().map(str::as_bytes));
+    apply(4, &args)
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn an_old_script_replays_without_the_newer_commands_and_options() {
+    let call = |line| apply_old_script("return redis.pcall(unpack(ARGV)).err", line);
+    for (line, error) in WRITES.iter().chain(READS) {
+        assert_eq!(call(line), Reply::bulk(error.as_bytes()), "{line}");
+    }
+    let others = ["DIGEST k", "XREAD BLOCK 5 STREAMS s 0", "WAITAOF 0 0 0", "JSON.SET d $ 1"];
+    for line in COMMANDS.iter().chain(&others) {
+        assert!(matches!(call(line), Reply::Bulk(error) if error.starts_with(b"ERR")), "{line}");
+    }
+    assert_eq!(apply_old_script("return redis.REDIS_VERSION", ""), Reply::bulk(b"7.2.0"));
+    let reply = apply_old_script("return server.call('SET', 'k', 'x')", "");
+    assert!(matches!(reply, Reply::Error(error) if error.contains("nonexistent global variable")));
 }
 
 /// Calls a command in a script that stores what it saw, so that nodes which disagree get different digests.
