@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::expected::Expected;
 
 /// The maximum staleness bound of a `bounded` read.
-pub const MAX_STALENESS: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const MAX_STALENESS: Duration = Duration::from_secs(24 * 3600);
 
 /// The consistency guarantee of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Consistency {
 
 impl Consistency {
     /// The level names, for error messages.
-    pub const NAMES: &str = "linearizable, lease, session, bounded or eventual";
+    const NAMES: &str = "linearizable, lease, session, bounded or eventual";
 
     /// Looks up a level by case-insensitive name. `bound` is required for `bounded` and rejected for the others.
     pub fn named(name: &str, bound: Option<Duration>) -> Result<Self, ConsistencyError> {
@@ -139,7 +139,7 @@ mod tests {
             ("bounded", "the bounded level needs a bound in milliseconds"),
             ("eventual 5", "the level eventual takes no bound; only bounded does"),
             ("bounded 5 6", "'bounded 5 6' has more than a level and a bound"),
-            ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1440m"),
+            ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1d"),
         ] {
             assert_eq!(Consistency::parse(text).unwrap_err().to_string(), error);
         }

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use conf::options::{ConfigOption, OPTIONS};
+use conf::options::{self, ConfigOption};
 use conf::origin::Origin;
 use conf::{ConfigError, Loaded};
 
@@ -15,16 +15,16 @@ const MAX_BYTES: u64 = 4 << 20;
 
 /// The configuration file and the flags. The environment is read on each load.
 #[derive(Clone, Debug, Default)]
-pub struct Sources {
+pub(crate) struct Sources {
     /// The `cluster.conf`, if one was named.
-    pub file: Option<PathBuf>,
+    pub(crate) file: Option<PathBuf>,
     /// The values given as flags, by the option's name.
-    pub flags: Vec<(String, String)>,
+    pub(crate) flags: Vec<(String, String)>,
 }
 
 /// Why the configuration could not be loaded. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum SourceError {
+pub(crate) enum SourceError {
     /// The file cannot be read.
     #[error("{}: {source}", path.display())]
     File {
@@ -40,12 +40,12 @@ pub enum SourceError {
 
 impl Sources {
     /// Reads and validates the file, the environment and the flags.
-    pub fn load(&self) -> Result<Loaded, SourceError> {
+    pub(crate) fn load(&self) -> Result<Loaded, SourceError> {
         conf::variables::check(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()))?;
         let text = self.file.as_deref().map(read).transpose()?;
         let file = self.file.as_deref().zip(text.as_deref());
         let mut loaded = conf::load(file, |name| std::env::var(name).ok(), &self.flags)?;
-        for name in OPTIONS.iter().map(ConfigOption::variable) {
+        for name in options::all().map(ConfigOption::variable) {
             if let Err(std::env::VarError::NotUnicode(_)) = std::env::var(&name) {
                 loaded.object(&Origin::Variable(name), "is not UTF-8, so it cannot be used");
             }

@@ -98,12 +98,12 @@ impl Requests {
     }
 
     /// The bytes of all commands on the wire.
-    pub fn wire_bytes(&self) -> usize {
+    pub(crate) fn wire_bytes(&self) -> usize {
         self.bytes.len()
     }
 
     /// The bytes of all arguments of all commands.
-    pub fn arg_bytes(&self) -> usize {
+    pub(crate) fn arg_bytes(&self) -> usize {
         self.arg_bytes
     }
 
@@ -224,14 +224,8 @@ impl RequestParser {
     }
 
     /// Bytes that have arrived and are not parsed yet.
-    pub fn unparsed(&self) -> usize {
+    pub(crate) fn unparsed(&self) -> usize {
         self.buffer.len() - self.at
-    }
-
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub fn buffered(&self) -> usize {
-        self.unparsed()
     }
 
     /// Whether [`Self::parse`] can make no progress without more input. Only then may a caller wait for input.
@@ -245,7 +239,7 @@ impl RequestParser {
     }
 
     /// The bytes of the arguments of the command that is not complete.
-    pub fn arg_bytes(&self) -> usize {
+    pub(crate) fn arg_bytes(&self) -> usize {
         self.arg_bytes
     }
 

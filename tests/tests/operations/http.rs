@@ -149,7 +149,7 @@ fn invalid_requests_get_descriptive_errors() {
             "/readyz has no argument \\\"verbos\\\"; it has verbose, timeout, exclude",
         ),
         ("GET", "/livez?timeout=1s", 400, "/livez has no argument"),
-        ("GET", "/metrics?x=%zz", 400, "not percent-encoded"),
+        ("GET", "/readyz?verbose=%zz", 400, "verbose must be true or false"),
         ("GET", "/cluster/status?x", 400, "it has none"),
     ] {
         let answer = http::call(address, method, path, &[], "");
@@ -319,7 +319,7 @@ fn check_catalog(engine: Engine) {
     let scrapes = [leader, away].map(|index| Scrape::of(cluster.http(index)));
     let found = |name: &str| scrapes.iter().find_map(|scrape| scrape.types.get(name));
     for metric in CATALOG {
-        if metric.scope == Scope::Kiwi && !engine.is_kiwi() {
+        if metric.scope == Scope::External && !engine.is_kiwi() {
             continue;
         }
         // This test has no snapshot failure, rejected connection, TLS or audit log.

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
-use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 
@@ -65,7 +64,7 @@ impl Publisher {
     /// The index of the client's last write that may have published something, or 0.
     fn last_logged_message(&self, Caller { shared, session, .. }: &Caller) -> u64 {
         let may_have = self.publishes_in_log || shared.config.load().listen.keyspace_events.publishes();
-        if may_have && shared.has_version(WITH_SHARED_STATE) { session.written } else { 0 }
+        if may_have { session.written } else { 0 }
     }
 }
 
@@ -208,7 +207,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (after, sharded) =
             (self.publisher.last_logged_message(&self.caller), found.spec.name == "spublish");
         self.caller.shared.pubsub.in_log.delivered(after).await;
-        let receivers = self.caller.shared.pubsub.publish_after(after, args[1], args[2], sharded);
+        let receivers = self.caller.shared.pubsub.publish(after, args[1], args[2], sharded);
         let none = || Published { began: Instant::now(), receivers: Vec::new() };
         let published = self.publisher.pending.get_or_insert_with(none);
         published.receivers.push(receivers);
