@@ -2,6 +2,7 @@
 //! arrays of numbers as little-endian typed arrays (RFC 8746).
 
 use adapter_api::error::{Outcome, Stop};
+use minicbor::data::Token;
 use serde_json::{Map, Number, Value};
 
 use super::budget::{MAX_DEPTH, MAX_VALUES, TOO_DEEP, TOO_LARGE};
@@ -9,36 +10,24 @@ use super::budget::{MAX_DEPTH, MAX_VALUES, TOO_DEEP, TOO_LARGE};
 const MALFORMED: Stop = Stop::text("ERR Bad data format");
 /// RedisJSON's own tag for an array of bfloat16.
 const BFLOAT16_ARRAY: u64 = 0x1_0000;
+/// The head of a half-precision float.
+const HALF_FLOAT: u8 = 0xf9;
 
 /// The value that the bytes encode.
 pub(super) fn decode(bytes: &[u8]) -> Outcome<Value> {
-    let mut decoder = Decoder { rest: bytes, values: 0 };
+    let mut decoder = Decoder { tokens: minicbor::Decoder::new(bytes), values: 0 };
     let value = decoder.value(0)?;
-    if decoder.rest.is_empty() { Ok(value) } else { Err(MALFORMED) }
+    if decoder.tokens.position() == bytes.len() { Ok(value) } else { Err(MALFORMED) }
 }
 
 struct Decoder<'a> {
-    rest: &'a [u8],
+    tokens: minicbor::Decoder<'a>,
     values: usize,
 }
 
 impl<'a> Decoder<'a> {
-    fn take(&mut self, len: u64) -> Outcome<&'a [u8]> {
-        let len = usize::try_from(len).map_err(|_| MALFORMED)?;
-        self.rest.split_off(..len).ok_or(MALFORMED)
-    }
-
-    /// The major type of an item, its additional information, and its argument.
-    fn head(&mut self) -> Outcome<(u8, u8, u64)> {
-        let first = *self.rest.split_off_first().ok_or(MALFORMED)?;
-        let argument = match first & 31 {
-            small @ ..24 => small.into(),
-            size @ 24..28 => {
-                self.take(1 << (size - 24))?.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
-            }
-            _ => return Err(MALFORMED),
-        };
-        Ok((first >> 5, first & 31, argument))
+    fn token(&mut self) -> Outcome<Token<'a>> {
+        self.tokens.decode().map_err(|_| MALFORMED)
     }
 
     fn count(&mut self, values: usize) -> Outcome<()> {
@@ -46,39 +35,33 @@ impl<'a> Decoder<'a> {
         if self.values > MAX_VALUES { Err(TOO_LARGE) } else { Ok(()) }
     }
 
-    fn text(&mut self, len: u64) -> Outcome<String> {
-        String::from_utf8(self.take(len)?.to_vec()).map_err(|_| MALFORMED)
-    }
-
     fn value(&mut self, depth: usize) -> Outcome<Value> {
         self.count(1)?;
-        Ok(match self.head()? {
-            (0, _, number) => number.into(),
-            (1, _, number) => (-1 - i64::try_from(number).map_err(|_| MALFORMED)?).into(),
-            (3, _, len) => self.text(len)?.into(),
-            (4..=6, ..) if depth == MAX_DEPTH => return Err(TOO_DEEP),
-            (4, _, len) => {
-                let mut items = Vec::new();
-                for _ in 0..len {
-                    items.push(self.value(depth + 1)?);
-                }
-                items.into()
-            }
-            (5, _, len) => {
+        Ok(match self.token()? {
+            Token::Null => Value::Null,
+            Token::Bool(value) => value.into(),
+            Token::U8(number) => number.into(),
+            Token::U16(number) => number.into(),
+            Token::U32(number) => number.into(),
+            Token::U64(number) => number.into(),
+            Token::I8(number) => number.into(),
+            Token::I16(number) => number.into(),
+            Token::I32(number) => number.into(),
+            Token::I64(number) => number.into(),
+            Token::F16(number) | Token::F32(number) => finite(number.into())?,
+            Token::F64(number) => finite(number)?,
+            Token::String(text) => text.into(),
+            Token::Array(_) | Token::Map(_) | Token::Tag(_) if depth == MAX_DEPTH => return Err(TOO_DEEP),
+            Token::Array(len) => (0..len).map(|_| self.value(depth + 1)).collect::<Outcome<_>>()?,
+            Token::Map(len) => {
                 let mut members = Map::new();
                 for _ in 0..len {
-                    let (3, _, len) = self.head()? else { return Err(MALFORMED) };
-                    members.insert(self.text(len)?, self.value(depth + 1)?);
+                    let Token::String(name) = self.token()? else { return Err(MALFORMED) };
+                    members.insert(name.to_owned(), self.value(depth + 1)?);
                 }
                 members.into()
             }
-            (6, _, tag) => self.typed_array(tag)?,
-            (7, 20, _) => false.into(),
-            (7, 21, _) => true.into(),
-            (7, 22, _) => Value::Null,
-            (7, 25, bits) => finite(half(bits))?,
-            (7, 26, bits) => finite(f32::from_bits(bits as u32).into())?,
-            (7, 27, bits) => finite(f64::from_bits(bits))?,
+            Token::Tag(tag) => self.typed_array(tag.as_u64())?,
             _ => return Err(MALFORMED),
         })
     }
@@ -91,8 +74,8 @@ impl<'a> Decoder<'a> {
             71 | 79 | 86 => 8,
             _ => return Err(MALFORMED),
         };
-        let (2, _, len) = self.head()? else { return Err(MALFORMED) };
-        let elements = self.take(len)?.chunks_exact(size);
+        let Token::Bytes(bytes) = self.token()? else { return Err(MALFORMED) };
+        let elements = bytes.chunks_exact(size);
         if !elements.remainder().is_empty() {
             return Err(MALFORMED);
         }
@@ -103,7 +86,7 @@ impl<'a> Decoder<'a> {
             match tag {
                 64..=71 => Ok(bits.into()),
                 72..=79 => Ok(((bits << unused_bits).cast_signed() >> unused_bits).into()),
-                84 => finite(half(bits)),
+                84 => finite(minicbor::decode(&[HALF_FLOAT, bytes[1], bytes[0]]).map_err(|_| MALFORMED)?),
                 85 => finite(f32::from_bits(bits as u32).into()),
                 86 => finite(f64::from_bits(bits)),
                 _ => finite(f32::from_bits((bits as u32) << 16).into()),
@@ -115,17 +98,6 @@ impl<'a> Decoder<'a> {
 
 fn finite(number: f64) -> Outcome<Value> {
     Number::from_f64(number).map(Value::Number).ok_or(MALFORMED)
-}
-
-/// Decodes an IEEE 754 half-precision float.
-fn half(bits: u64) -> f64 {
-    let (exponent, fraction) = (bits >> 10 & 31, bits & 1023);
-    let magnitude = match exponent {
-        0 => fraction as f64,
-        31 => f64::INFINITY,
-        _ => ((1024 + fraction) << (exponent - 1)) as f64,
-    };
-    magnitude / f64::from(1 << 24) * if bits >> 15 == 1 { -1.0 } else { 1.0 }
 }
 
 #[cfg(test)]
