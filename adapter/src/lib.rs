@@ -11,36 +11,14 @@
 //!
 //! A program adds a storage with [`register`], and a node opens the configured one with [`open`].
 
-#[doc(hidden)]
-pub mod any;
 mod registry;
 
 pub use adapter_api::*;
 pub use adapter_commands::command::{Call, Spec};
-pub use adapter_commands::{acl, running_digest};
+pub use adapter_commands::{acl, command, running_digest};
 pub use adapter_formats::{aof, export, rdb};
 pub use adapter_map::MapAdapter;
 pub use adapter_memory as memory;
 pub use adapter_rocks::{embedded, kiwi, rocksdb_failure};
 pub use conf::plugin::NameError;
 pub use registry::{location, names, open, open_checkpoint, register, servers};
-
-/// The command table, and the implementation of each command.
-pub mod command {
-    pub use adapter_commands::command::*;
-
-    /// The commands for keys of any type.
-    pub mod generic {
-        pub use adapter_commands::command::generic::*;
-        #[doc(hidden)]
-        pub use adapter_formats::export;
-    }
-}
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{Snapshot as Frozen, any::AnyAdapter, failpoint as step};
-#[doc(hidden)]
-pub mod reply {
-    pub use adapter_api::Reply;
-}

@@ -247,12 +247,6 @@ pub trait Adapter: Send + Sync + 'static {
         self.snapshot()
     }
 
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        self.snapshot()
-    }
-
     /// Whether [`Self::checkpoint`] works inside this directory without copying the data. Blocking.
     fn can_checkpoint(&self, _directory: &Path) -> bool {
         false

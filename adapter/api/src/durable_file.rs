@@ -117,10 +117,6 @@ impl Write for LargeFile {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::TEMP_EXTENSION as UNFINISHED;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -111,14 +111,6 @@ impl From<Stop> for Reply {
     }
 }
 
-impl Reply {
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub fn from_stop(stop: Stop) -> Self {
-        stop.into()
-    }
-}
-
 impl From<StorageError> for Stop {
     fn from(error: StorageError) -> Self {
         Self::Storage(error)

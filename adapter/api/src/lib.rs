@@ -45,6 +45,7 @@ mod backoff;
 mod cluster;
 mod engine_stats;
 mod import_source;
+mod legacy;
 mod live_source;
 mod open_error;
 mod position;

@@ -48,7 +48,6 @@ pub trait Loader: Send + Sync {
 /// Whose data a storage holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Claim {
     /// The node has never used the storage, and cannot read it yet.
     #[default]
@@ -63,7 +62,6 @@ pub enum Claim {
 
 /// The outcome of a relayed command.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Relayed {
     /// The storage's reply.
     Reply(Reply),

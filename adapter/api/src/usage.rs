@@ -17,7 +17,6 @@ pub fn is_exceeded(stop: &Stop) -> bool {
 
 /// Amounts of resources: what a command has used, or may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Usage {
     /// Bytes of memory, for values that were read, uncommitted writes and replies.
     pub memory: u64,
@@ -62,7 +61,6 @@ impl Usage {
 
 /// What a finished command has used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Measured {
     /// The totals. Memory counts only if it stays in use until the commit.
     pub kept: Usage,
@@ -72,7 +70,6 @@ pub struct Measured {
 
 /// A use of resources that the keyspace cannot derive from the primitives that a command calls.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Charge<'a> {
     /// The command is about to allocate this many bytes.
     Hold(u64),

@@ -129,7 +129,7 @@ fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
     let slices: SmallVec<[&[u8]; 12]> = texts.iter().map(|text| &**text).collect();
     args.run.charge(COMMAND)?;
     args.run.send(slices.iter().map(|s| s.len()).sum())?;
-    let (reply, work) = HOST.with(|host| (host.call(&slices), host.work()));
+    let (reply, work) = HOST.with(|host| (host.call(&slices), host.take_legacy_cost()));
     args.run.charge(work)?;
     match reply {
         Err(crate::Aborted) => Err(args.run.kill(Termination::Aborted)),

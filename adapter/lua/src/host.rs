@@ -9,8 +9,8 @@ pub trait Host {
     /// arguments, a write in a read-only script.
     fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Aborted>;
 
-    /// The cost of the last call, in instructions. Must be the same on every node.
-    fn work(&self) -> u64 {
+    /// The instructions that the last call has cost a script before cluster version 8. The host meters later ones itself.
+    fn take_legacy_cost(&mut self) -> u64 {
         0
     }
 

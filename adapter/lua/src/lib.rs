@@ -24,6 +24,7 @@ mod format;
 mod host;
 mod interpreter;
 mod json;
+mod legacy;
 mod library;
 mod limits;
 mod meters;
@@ -47,7 +48,3 @@ pub use interpreter::{Failed, Interpreter, StateKind};
 pub use library::{Function, Library};
 pub use limits::{CostModel, Limit, Limits};
 pub use script::{Flags, Script};
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{CostModel as Prices, StateKind as Room};

@@ -7,13 +7,12 @@ use mlua::{Function, Lua, Table, Value};
 
 use crate::json::Config;
 use crate::meters::Meters;
-use crate::{CostModel, Limit, Limits};
+use crate::{CostModel, Limit, Limits, legacy};
 
 /// VM instructions between checks of the limits.
 pub(crate) const TICK: u64 = 1000;
 /// What a call of a library function costs, in instructions.
 const CALL: u64 = 30;
-const LEGACY_CALL: u64 = 60;
 /// What raising an error from a library function costs: mlua makes a traceback.
 const RAISE: u64 = 4000;
 /// Bytes of a string that cost one instruction when they are copied or compared.
@@ -23,15 +22,8 @@ const BYTES_CONCATENATED: u64 = 32;
 /// Comparisons are metered once a run has a string of this length.
 pub(crate) const LONG_STRING: usize = 1024;
 
-/// Legacy prices do not count the bytes that an instruction copies or compares. Instead, the cost of every instruction
-/// rises by one per this many bytes of the longest string.
-const BYTES_BESIDE_INSTRUCTION: usize = 2048;
-/// The cost of copying a list element, expressed in string bytes.
-const BYTES_PER_VALUE: usize = 12;
-
 /// Bytes of Lua memory per charged instruction: for allocating and freeing them, and for surviving a collection.
 const BYTES_ALLOCATED: u64 = 3;
-const LEGACY_BYTES_ALLOCATED: u64 = 8;
 const BYTES_COLLECTED: u64 = 4;
 /// The cost of inspecting a metatable before a collection.
 const METATABLE: u64 = 100;
@@ -101,7 +93,7 @@ pub(crate) struct Run {
     seen: Cell<usize>,
     allocated: Cell<usize>,
     free_bytes: Cell<usize>,
-    longest: Cell<usize>,
+    surcharge: legacy::Surcharge,
     nesting: Cell<u32>,
     /// The script's metatables, as keys. During a collection, the value holds the metatable's `__mode`.
     metatables: RefCell<Option<Table>>,
@@ -142,7 +134,7 @@ impl Run {
         self.seen.set(base);
         self.allocated.set(0);
         self.free_bytes.set(2 * limits.room);
-        self.longest.set(0);
+        self.surcharge.reset();
         self.nesting.set(0);
         self.sent.set(0);
         self.most_sent.set(MAX_SENT_FACTOR * limits.memory);
@@ -216,7 +208,7 @@ impl Run {
     }
 
     pub(crate) fn charge_call(&self) -> mlua::Result<()> {
-        self.charge(if self.is_legacy() { LEGACY_CALL } else { CALL })
+        self.charge(if self.is_legacy() { legacy::CALL } else { CALL })
     }
 
     /// Charges and runs a library function that does not call back into the script.
@@ -265,7 +257,7 @@ impl Run {
             return Err(self.out_of_memory());
         }
         if self.is_legacy() {
-            self.longest.set(self.longest.get().max(bytes));
+            self.surcharge.note_string(bytes);
         } else {
             self.paid.set(self.paid.get().saturating_add(bytes));
             self.note_string(bytes)?;
@@ -283,7 +275,7 @@ impl Run {
     /// Counts a list of values that a script gets at once, and can pass on in one instruction.
     pub(crate) fn widen(&self, values: usize) -> mlua::Result<()> {
         if self.is_legacy() {
-            self.longest.set(self.longest.get().max(values.saturating_mul(BYTES_PER_VALUE)));
+            self.surcharge.note_list(values);
         }
         self.charge(values as u64)
     }
@@ -325,7 +317,7 @@ impl Run {
 
     /// Called each [`TICK`] instructions of the virtual machine.
     pub(crate) fn tick(&self, lua: &Lua) -> mlua::Result<()> {
-        self.charge(TICK + TICK * (self.longest.get() / BYTES_BESIDE_INSTRUCTION) as u64)?;
+        self.charge(TICK + TICK * self.surcharge.per_instruction())?;
         self.account_for_memory(lua)
     }
 
@@ -341,8 +333,7 @@ impl Run {
         let grown = now.saturating_sub(self.seen.replace(now));
         let allocated = self.allocated.get() + grown;
         self.allocated.set(allocated);
-        // A long string that the virtual machine has made itself.
-        let string = if !self.is_legacy() || looks_like_table(grown) { 0 } else { grown };
+        let string = if self.is_legacy() { legacy::string_in(grown) } else { 0 };
         let free = self.free_bytes.get();
         if !self.fresh.get() {
             // Leave the warm state well before a fresh one would start charging, or nodes would count differently.
@@ -350,13 +341,13 @@ impl Run {
             return if costs_more { Err(self.out_of_memory()) } else { Ok(()) };
         }
         if string > free / 8 {
-            self.longest.set(self.longest.get().max(string));
+            self.surcharge.note_string(string);
         }
         let unpaid = grown.saturating_sub(paid);
         self.structure.set(self.structure.get().saturating_add(unpaid));
         if allocated > free {
             self.charge(
-                unpaid as u64 / if self.is_legacy() { LEGACY_BYTES_ALLOCATED } else { BYTES_ALLOCATED },
+                unpaid as u64 / if self.is_legacy() { legacy::BYTES_ALLOCATED } else { BYTES_ALLOCATED },
             )?;
         }
         if now > self.collect_at.get() { self.collect(lua) } else { Ok(()) }
@@ -493,14 +484,6 @@ impl Run {
     pub(crate) fn is_proxy(&self, table: &Table) -> bool {
         self.proxies.borrow().contains(&(table.to_pointer() as usize))
     }
-}
-
-/// Whether a memory increase is close to that of a table doubling: a power of two of elements, at 16 bytes each in the
-/// array part and 40 in the hash part. Any other increase is assumed to be a long string.
-fn looks_like_table(grown: usize) -> bool {
-    let sizes = |unit: usize| std::iter::once(0).chain((10..26).map(move |power| unit << power));
-    sizes(16)
-        .any(|array| sizes(40).map(|hash| array + hash).any(|sum| sum <= grown && grown - sum <= sum / 8))
 }
 
 /// The chunk name of the prelude, which no script has a reason to use.

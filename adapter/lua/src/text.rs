@@ -1,7 +1,5 @@
 //! The metered functions of `string`, and argument checks for functions that call back into the script.
 
-use std::cell::Cell;
-
 use mlua::{Function, LuaString, MultiValue, Value};
 
 use crate::args::{Args, one};
@@ -56,7 +54,7 @@ fn from_start(at: i64, length: usize) -> i64 {
     if at >= 0 { at } else { (at.saturating_add(length as i64).saturating_add(1)).max(0) }
 }
 
-fn captures(
+pub(crate) fn captures(
     args: &Args<'_>,
     matcher: &Matcher<'_>,
     range: (usize, usize),
@@ -77,7 +75,7 @@ fn captures(
 }
 
 /// The first match from `start` on.
-fn search(
+pub(crate) fn search(
     args: &Args<'_>,
     matcher: &mut Matcher<'_>,
     start: usize,
@@ -128,7 +126,7 @@ fn search_for(args: &Args<'_>, find: bool) -> Results {
     Ok(results)
 }
 
-fn nothing() -> MultiValue {
+pub(crate) fn nothing() -> MultiValue {
     one(Value::Nil)
 }
 
@@ -141,7 +139,7 @@ fn has_specials(pattern: &[u8]) -> bool {
 }
 
 fn gmatch(args: &Args<'_>) -> Results {
-    let Some(meters) = args.run.meters.get() else { return legacy_gmatch(args) };
+    let Some(meters) = args.run.meters.get() else { return crate::legacy::gmatch(args) };
     // Check the argument types up front.
     args.text(1).and_then(|_| args.text(2))?;
     args.lua.registry_value::<Function>(&meters.matches)?.call((args.get(1), args.get(2)))
@@ -158,32 +156,6 @@ pub(crate) fn next_match(args: &Args<'_>) -> Results {
     let mut results = one(Value::Integer(end.max(start + 1) as i64));
     captures(args, &matcher, (start, end), true, &mut results)?;
     Ok(results)
-}
-
-fn legacy_gmatch(args: &Args<'_>) -> Results {
-    let (subject, pattern) = (args.text(1)?.to_vec(), args.text(2)?.to_vec());
-    args.run.charge_bytes(subject.len())?;
-    let strings = (args.lua.create_string(&subject)?, args.lua.create_string(&pattern)?);
-    let at = Cell::new(0);
-    let next = args.lua.create_function(move |lua, ()| {
-        let Some(run) = lua.app_data_ref::<std::rc::Rc<crate::run::Run>>() else { return Ok(nothing()) };
-        run.charge_call()?;
-        let args = Args::new(lua, &run, &[]);
-        let (subject, pattern) = (strings.0.as_bytes(), strings.1.as_bytes());
-        if at.get() > subject.len() {
-            return Ok(nothing());
-        }
-        let mut matcher = Matcher::new(&run, &subject, &pattern);
-        let Some((start, end)) = search(&args, &mut matcher, at.get(), subject.len(), false)? else {
-            at.set(subject.len() + 1);
-            return Ok(nothing());
-        };
-        at.set(if end == start { end + 1 } else { end });
-        let mut results = MultiValue::new();
-        captures(&args, &matcher, (start, end), true, &mut results)?;
-        Ok(results)
-    })?;
-    Ok(one(Value::Function(next)))
 }
 
 /// For the prelude: the first match at or after a position, its range and its captures.

@@ -5,7 +5,7 @@ use adapter::command::DEFERRED;
 use adapter::embedded::EmbeddedAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, Usage, WORK_EXCEEDED};
-use adapter::version::WITH_METER;
+use adapter::version::{CURRENT, WITH_METER};
 use adapter::{Adapter, Batch, CommandBuffer, Position, Reply, Run};
 use tempfile::TempDir;
 
@@ -20,9 +20,7 @@ fn commands(text: &str, limits: Usage, is_transaction: bool) -> CommandBuffer {
         let words: Vec<_> = line.split_whitespace().map(|word| word.replace('~', " ")).collect();
         commands.push_in(Some(0), &words.iter().map(String::as_bytes).collect::<Vec<_>>());
     }
-    let mut scope = Scope::new(limits);
-    (scope.is_transaction, scope.is_deferrable) = (is_transaction, true);
-    commands.in_scope(scope)
+    commands.in_scope(Scope { limits, is_transaction, is_deferrable: true })
 }
 
 fn position(index: u64) -> Position {
@@ -46,7 +44,7 @@ impl Replicas {
             engine,
             model: MemoryAdapter::new(),
             follower: MemoryAdapter::new(),
-            version: WITH_METER,
+            version: CURRENT,
             _dir,
         };
         assert!(!all.run(content, AMPLE).await.iter().any(Reply::is_error));
@@ -162,9 +160,36 @@ async fn a_speculated_command_is_charged_like_any_other() {
     let total = copies.bytes().len() as u64;
     let mut assembly = Assembly::new(1, total);
     assert!(assembly.add(0, copies.bytes()));
-    all.engine.speculate(assembly.take_whole(WITH_METER).unwrap()).await.unwrap().unwrap().await;
+    all.engine.speculate(assembly.take_whole(CURRENT).unwrap()).await.unwrap().unwrap().await;
     let replies = all.apply(assembly.finish(&Batch::last(1, 2, 2, 1, total)).unwrap()).await;
     assert_eq!(replies, [Reply::Integer(1), Reply::error(DISK_EXCEEDED)]);
+}
+
+#[tokio::test]
+async fn a_script_is_charged_for_a_command_that_was_speculated_for_its_entry() {
+    let all = Replicas::with("SETRANGE v 17000000 x").await;
+    let limits = Usage::new(MIB, AMPLE.work, 10_000_000);
+    let mut both = commands("EVAL redis.call('COPY','v','a') 0", limits, false);
+    both.append(&commands("COPY v a", AMPLE, false));
+    let total = both.bytes().len() as u64;
+    let mut assembly = Assembly::new(1, total);
+    assert!(assembly.add(0, both.bytes()));
+    all.engine.speculate(assembly.take_whole(CURRENT).unwrap()).await.unwrap().unwrap().await;
+    let replies = all.apply(assembly.finish(&Batch::last(1, 2, 2, 1, total)).unwrap()).await;
+    assert_eq!(replies, [Reply::error(DISK_EXCEEDED), Reply::Integer(1)]);
+}
+
+#[tokio::test]
+async fn a_script_copies_large_keys_among_other_changes_and_is_rolled_back_with_them() {
+    let fill = "EVAL for~i=1,ARGV[1]~do~redis.call('HSET','h',i,i)redis.call('RPUSH','l',i)end 0 3000";
+    let all = Replicas::with(&format!("{fill}; SETRANGE v 17000000 x")).await;
+    let copies = "redis.call('HSET','h','f',1)redis.call('LPOP','l')redis.call('APPEND','v','y')\
+        for~_,k~in~ipairs{'h','l','v'}do~redis.call('COPY',k,k..2,'REPLACE')redis.call('COPY',k..2,k,'REPLACE')end~\
+        redis.call('HDEL','h2',1)redis.call('RPOP','l2')redis.call('APPEND','v2','z')";
+    let (_, before) = all.model.digest().await.unwrap();
+    let stopped = all.run(&format!("EVAL {copies}string.rep('x',1e9) 0"), AMPLE).await;
+    assert!(stopped[0].is_error() && all.model.digest().await.unwrap().1 == before, "{stopped:?}");
+    assert_eq!(all.run(&format!("EVAL {copies} 0"), AMPLE).await, [Reply::Null]);
 }
 
 #[tokio::test]
@@ -178,7 +203,7 @@ async fn an_older_entry_is_not_metered() {
 async fn a_run_ends_early_once_its_effects_are_large() {
     for (len, batches) in [(MIB, 3), (MIB + 1024, 2)] {
         let all = Replicas::with(&format!("SETRANGE v {len} x")).await;
-        let batch = Batch::new(1, 2, [&commands(&"GETEX v;".repeat(8), AMPLE, false)]).at_version(WITH_METER);
+        let batch = Batch::new(1, 2, [&commands(&"GETEX v;".repeat(8), AMPLE, false)]).at_version(CURRENT);
         let ending = |index| batch.clone().may_end_run_at(position(index));
         let run = Run { batches: vec![ending(2), ending(3), batch.clone()], position: position(4) };
         assert_eq!(all.engine.apply(run).await.unwrap().len(), batches);

@@ -423,10 +423,6 @@ fn malformed(reason: &str) -> StorageError {
     StorageError::Malformed { what: "batch", reason: reason.to_owned() }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::BatchKind as Form;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,7 +15,6 @@ const DEFERRABLE: u8 = 2;
 
 /// The limits of consecutive commands of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Scope {
     /// The limits of each command. That of the disk is a ceiling for the running total of large writes.
     pub limits: Usage,

@@ -449,7 +449,3 @@ impl EventBuffer {
         std::mem::take(&mut self.events)
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{EventBuffer as Gathered, EventInterest as Wants};

@@ -42,7 +42,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 pub use following::{Following, Replay};
-pub use order::{ORDERED_FROM_VERSION, Order};
+pub use order::Order;
 
 use crate::Reply;
 use crate::error::Outcome;
@@ -344,13 +344,13 @@ pub trait Keyspace {
     fn charge(&self, _charge: Charge<'_>) -> Outcome<()> {
         Ok(())
     }
-    /// Reports bytes that a command processes besides its keyspace reads and writes. They count towards a script's work
-    /// limit.
+    /// Like [`Charge::Work`], but a failure shows only in a later call. Scripts before cluster version 8 also pay for it
+    /// with instructions.
     fn count_work(&self, _bytes: u64) {}
     /// The cluster version of the log entry or script that is running; `u16::MAX` outside the log. A command must give
     /// the result that it gave at that version.
     fn cluster_version(&self) -> u16;
-    /// The cluster version whose cost model meters the primitives, or `None` if they are not metered. A command must
+    /// The cluster version of the running script, if the legacy script meter charges its primitives. A command must then
     /// make the same calls as at that version, or a replayed script would hit its limit at a different point.
     fn metered_version(&self) -> Option<u16> {
         None
@@ -664,7 +664,3 @@ pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>>
     }
     stopped.map_or(Ok(values), Err)
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{Flow as Step, MAX_DATABASES as MOST_DATABASES};

@@ -4,7 +4,7 @@
 //! limits of Redis 7.2. The order is replicated state: scripts can observe it, and snapshots and digests include it.
 
 use super::Kind;
-pub use crate::version::WITH_ORDER as ORDERED_FROM_VERSION;
+use crate::version::WITH_ORDER;
 
 /// `hash-max-listpack-entries`
 pub const HASH_LISTPACK_ENTRIES: u64 = 512;
@@ -30,7 +30,7 @@ pub enum Order {
 impl Order {
     /// The order of new collections at a cluster version.
     pub const fn at_version(version: u16) -> Self {
-        if version >= ORDERED_FROM_VERSION { Self::Natural } else { Self::Hash }
+        if version >= WITH_ORDER { Self::Natural } else { Self::Hash }
     }
 
     /// The stable code used in stored records and snapshots.

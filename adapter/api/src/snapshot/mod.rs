@@ -185,7 +185,3 @@ const END: u8 = 0xff;
 fn malformed(reason: impl Into<String>) -> StorageError {
     StorageError::Malformed { what: "snapshot", reason: reason.into() }
 }
-
-/// The first snapshot format, under its name in release a43e7de.
-#[doc(hidden)]
-pub const VERSION: u16 = 1;

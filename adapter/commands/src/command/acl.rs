@@ -19,10 +19,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::attribution::BY;
-use super::reworded::{PERMISSIONS_CHANGED, USER_DELETED};
 use super::scripting::SCRIPT;
 use super::wrappers;
-use super::{Call, Flags, Group, Keys, ReadBudget, Spec, in_database, resolve, run_in_entry};
+use super::{Call, Flags, Group, Keys, ReadBudget, Spec, in_database, legacy, resolve, run_in_entry};
 use crate::acl::User;
 use crate::command::number::format_u64;
 
@@ -31,6 +30,10 @@ pub const ALL: &str = "raft.users";
 /// The internal command that stores and deletes users.
 pub const CHANGE: &str = "raft.acl";
 pub(super) const AS: &str = "raft.as";
+
+pub(super) const USER_DELETED: &str =
+    "NOPERM the user was deleted while the command was in flight; it was not applied";
+pub(super) const PERMISSIONS_CHANGED: &str = "NOPERM the user's permissions changed while the script was in flight; it was not applied, and can be retried";
 
 /// The key of the user table's version. User keys start with `USER`.
 const VERSION: &[u8] = b"v";
@@ -286,7 +289,8 @@ fn change_selected(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
 fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let (name, rights, inner) = (call.arg(1), call.arg(2), call.from(3));
     let (key, version) = ([USER, name].concat(), keyspace.cluster_version());
-    let record = in_database(keyspace, USERS, || keyspace.string(&key))?.ok_or(USER_DELETED.at(version))?;
+    let record = in_database(keyspace, USERS, || keyspace.string(&key))?
+        .ok_or_else(|| legacy::worded(USER_DELETED, version))?;
     if !record.starts_with(rights) {
         check_again(&read(name, &record)?, inner, version)?;
     }
@@ -301,7 +305,7 @@ fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
         args = args.get(3..).unwrap_or_default();
     }
     if args.first().is_some_and(|name| *name == SCRIPT.as_bytes()) {
-        return Err(PERMISSIONS_CHANGED.at(version));
+        return Err(legacy::worded(PERMISSIONS_CHANGED, version));
     }
     let spec = resolve(args)?;
     let parent =

@@ -78,10 +78,6 @@ fn runs_script(spec: &Spec, args: &[&[u8]]) -> bool {
     [Some(spec), inner].into_iter().flatten().any(|spec| spec.group == Group::Scripting)
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::Attribution as Author;
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {

@@ -15,8 +15,6 @@ mod field;
 mod integer;
 mod op;
 
-pub(super) use op::is_recent_operation;
-
 use crate::command::{Flags, Group, Keys, Spec};
 
 const WRITE: Flags = Flags::DENYOOM;

@@ -8,10 +8,9 @@ use adapter_api::batch::Commands;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::usage::Usage;
-use adapter_api::version::WITH_METER;
 
 use super::meter::{Budget, disk, writes_only_arguments};
-use super::{Handler, ReadBudget, Spec, scripting};
+use super::{Handler, ReadBudget, Spec, legacy, scripting};
 
 /// The reply to a deferred command. No command or script can return it.
 pub const DEFERRED: Reply = Reply::Push(Vec::new());
@@ -46,7 +45,7 @@ pub(super) struct EntryBudget {
 impl EntryBudget {
     /// The budgets of the entry that the keyspace is about to apply.
     pub(super) fn begin(keyspace: &dyn Keyspace, version: u16) -> Outcome<Self> {
-        let is_metered = version >= WITH_METER;
+        let is_metered = !legacy::is_unmetered(version);
         let large_writes = if is_metered { disk::total(keyspace)? } else { 0 };
         Ok(Self { is_metered, large_writes, disk_limit: u64::MAX, ..Self::default() })
     }

@@ -17,7 +17,6 @@ mod named;
 mod whole;
 
 pub use expire::MAX_FIELD_DEADLINE;
-pub(super) use expire::has_recent_conditions;
 
 use adapter_api::version::WITH_FIELD_EXPIRY;
 

@@ -6,10 +6,9 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
 use adapter_api::usage::{Measured, Usage};
-use adapter_api::version::WITH_METER;
 
 use super::meter::{self, Budget, Limited};
-use super::{Call, Handler, attribution, nested_call, resolve};
+use super::{Call, Handler, attribution, legacy, nested_call, resolve};
 
 /// A command is long if it has at least this many arguments or source elements.
 const ELEMENTS: u64 = 1 << 16;
@@ -100,7 +99,7 @@ pub fn run_within(
     keyspace: &mut dyn KeyspaceMut,
     args: &[&[u8]],
 ) -> Outcome<(Reply, Measured)> {
-    if keyspace.cluster_version() < WITH_METER || !meter::applies_to_write(resolve(args)?, args) {
+    if legacy::is_unmetered(keyspace.cluster_version()) || !meter::applies_to_write(resolve(args)?, args) {
         return Ok((run(keyspace, args)?, Measured::default()));
     }
     let meter = Budget::new(limits).meter(args);

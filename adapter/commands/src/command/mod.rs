@@ -27,6 +27,7 @@ mod in_batch;
 pub mod introspection;
 pub mod json;
 pub mod key_spec;
+mod legacy;
 pub mod list;
 pub mod logged;
 pub mod long;
@@ -39,10 +40,8 @@ pub mod number;
 pub mod once;
 mod pubsub;
 pub mod random;
-pub mod recent;
 pub mod replicated;
 pub mod revision;
-mod reworded;
 pub mod scan;
 pub mod scripting;
 pub mod selection;
@@ -68,8 +67,8 @@ use std::sync::LazyLock;
 
 pub use dry_run::dry_run;
 pub use entry_budget::DEFERRED;
-pub use in_batch::apply_batch;
-pub use in_batch::run_batch;
+pub use in_batch::{apply_batch, run_batch};
+pub use legacy::version_of;
 pub use spec::{Flags, Group, Handler, Keys, Spec};
 
 use adapter_api::Reply;
@@ -77,8 +76,13 @@ use adapter_api::batch::CommandBuffer;
 use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
-use adapter_api::usage::Usage;
 use meter::Budget;
+
+/// The cluster version for a check that runs before a command is proposed.
+const OUTSIDE_LOG: u16 = u16::MAX;
+/// Why a command cannot run inside a log entry.
+const NOT_AMONG_WRITES: &str =
+    "cannot run in a transaction that writes, because a later write could change its result";
 
 /// One call of a command.
 #[derive(Clone, Copy, Debug)]
@@ -182,8 +186,7 @@ pub fn resolve(args: &[&[u8]]) -> Outcome<&'static Spec> {
     if sub.arity_allows(args.len()) { Ok(sub) } else { Err(text::wrong_arity(&sub.full_name(spec))) }
 }
 
-/// Builds the `raft.expire` commands that remove those of `keys` that have expired in log time. Database 0 uses the
-/// encoding without a database index, which old nodes understand; other databases are empty while such nodes remain.
+/// Builds the `raft.expire` commands that remove those of `keys` that have expired in log time.
 pub fn expire_due(keys: &[DatabaseKey]) -> CommandBuffer {
     let mut by_database: BTreeMap<u8, Vec<&[u8]>> = BTreeMap::new();
     for DatabaseKey { database, key } in keys {
@@ -191,7 +194,7 @@ pub fn expire_due(keys: &[DatabaseKey]) -> CommandBuffer {
     }
     let mut commands = CommandBuffer::default();
     for (database, args) in by_database {
-        commands.push_in((database > 0).then_some(database), &args);
+        commands.push_in(Some(database), &args);
     }
     commands
 }
@@ -201,16 +204,6 @@ pub fn check_databases(name: &str, args: &[&[u8]], databases: u8) -> Outcome<()>
     generic::check_databases(name, args, databases)
 }
 
-/// The minimum cluster version at which every node executes this call identically.
-pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
-    let of_arguments = match spec.name {
-        "restore" => args.get(3).map_or(1, |payload| generic::version_of_payload(payload)),
-        "hscan" if scan::has_no_values(args) => scan::WITH_NO_VALUES,
-        _ => 1,
-    };
-    spec.version.max(of_arguments)
-}
-
 /// A wrapped command and its arguments.
 pub type InnerCall<'a, 'b> = (&'static Spec, &'a [&'b [u8]]);
 
@@ -218,7 +211,7 @@ pub type InnerCall<'a, 'b> = (&'static Spec, &'a [&'b [u8]]);
 /// an error if the wrapper would reject it.
 pub fn nested_call<'a, 'b>(spec: &Spec, args: &'a [&'b [u8]]) -> Outcome<Option<InnerCall<'a, 'b>>> {
     match spec.name {
-        revision::IF => revision::call_of_if(args, reworded::OUTSIDE_LOG).map(Some),
+        revision::IF => revision::call_of_if(args, OUTSIDE_LOG).map(Some),
         once::ONCE => once::call_of_once(args).map(Some),
         server::READ => Ok(server::call_of_read(args).map(|(_, call)| call)),
         _ => Ok(None),
@@ -268,8 +261,7 @@ pub fn read_resolved(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]], seed:
 
 /// Runs a read-only command without limits, for an export that must be complete.
 pub fn read_unlimited(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<Reply> {
-    let budget = &mut Budget::new(Usage::new(u64::MAX, u64::MAX, 0));
-    read_within(budget, keyspace, resolve(args)?, &Call { args, seed: 0 })
+    read_within(&mut Budget::unlimited(), keyspace, resolve(args)?, &Call { args, seed: 0 })
 }
 
 fn read_within(budget: &mut Budget, keyspace: &dyn Keyspace, spec: &Spec, call: &Call<'_>) -> Outcome<Reply> {
@@ -366,7 +358,10 @@ fn run_resolved(
     }
     keyspace.select(database.unwrap_or(0));
     if spec.flags.has(Flags::VIEW_ONLY) {
-        return Err(reworded::among_writes(spec.name, keyspace.cluster_version()));
+        return Err(legacy::worded(
+            &format!("ERR {} {NOT_AMONG_WRITES}", spec.name),
+            keyspace.cluster_version(),
+        ));
     }
     let reply = run(keyspace, spec, args, seed, room)?;
     if matches!(spec.handler, Handler::Read(_)) && room.of_read(spec).is_none() {
@@ -429,10 +424,6 @@ fn run(
         }
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::{Handler as Run, ReadBudget as ReadRoom, attribution as by};
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,6 @@ const MAX_DEPTH: usize = 8;
 
 /// What a call reads of a key, beside its type, length and expiry time.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Part {
     /// Nothing that the arguments identify.
     Unknown,

@@ -14,19 +14,25 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, SESSIONS};
-use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
 use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
-use super::reworded::{INVALID_SEQUENCE, INVALID_SESSION_TTL, OUTSIDE_LOG, TOO_MANY_SESSIONS};
 use super::wrappers;
-use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, resolve, run_in_entry, text};
+use super::{
+    Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, legacy, resolve,
+    run_in_entry, text,
+};
 use crate::command::random::SeededRng;
 
 /// The name of the exactly-once wrapper command.
 pub const ONCE: &str = "raft.once";
 /// The argument index of the wrapped command.
 const INNER: usize = 3;
+
+pub(super) const INVALID_TTL: &str = "ERR the session TTL must be between 1 and 2592000 seconds";
+pub(super) const TOO_MANY_SESSIONS: &str =
+    "ERR the limit of 10000 sessions is reached; close one with RAFT.SESSION CLOSE";
+pub(super) const INVALID_SEQUENCE: &str = "ERR the sequence number must be a positive integer";
 
 /// The default idle TTL of a session, in seconds.
 const TTL: u64 = 60 * 60;
@@ -149,14 +155,14 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let version = keyspace.cluster_version();
     let ttl = match call.from(2) {
         [] => TTL,
-        [ttl] => {
-            number(ttl).filter(|ttl| (1..=MAX_TTL).contains(ttl)).ok_or(INVALID_SESSION_TTL.at(version))?
-        }
+        [ttl] => number(ttl)
+            .filter(|ttl| (1..=MAX_TTL).contains(ttl))
+            .ok_or_else(|| legacy::worded(INVALID_TTL, version))?,
         _ => return Err(text::SYNTAX),
     };
     in_session_database(keyspace, |keyspace| {
         if keyspace.key_count()? >= MAX_SESSIONS {
-            return Err(TOO_MANY_SESSIONS.at(version));
+            return Err(legacy::worded(TOO_MANY_SESSIONS, version));
         }
         // 64 random bits make collisions and guessing impractical.
         let id = format!("{:016x}", SeededRng::call_seed(call.seed, 0));
@@ -196,7 +202,7 @@ fn number(text: &[u8]) -> Option<u64> {
 }
 
 fn sequence(text: &[u8], version: u16) -> Outcome<u64> {
-    number(text).filter(|sequence| *sequence > 0).ok_or(INVALID_SEQUENCE.at(version))
+    number(text).filter(|sequence| *sequence > 0).ok_or_else(|| legacy::worded(INVALID_SEQUENCE, version))
 }
 
 /// Whether a command had no effect, and failed with a code that the proxy also returns without consulting the session.
@@ -222,7 +228,7 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
     let reads = matches!(resolve(inner)?.handler, Handler::Read(_));
     // Every cluster version with sessions also supports multiple databases.
     let outcome = run_in_entry(keyspace, Some(database), inner, call.seed, room);
-    let is_rejected = keyspace.cluster_version() >= WITH_RETRYABLE_REJECTIONS && is_rejection(&outcome);
+    let is_rejected = is_rejection(&outcome) && !legacy::stores_rejections(keyspace.cluster_version());
     let reply = match outcome {
         Ok(reply) => reply,
         Err(Stop::Error(text)) => Reply::Error(text),
@@ -240,6 +246,7 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
+    use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
     use adapter_memory::MemoryKeyspace;
 
     use super::*;

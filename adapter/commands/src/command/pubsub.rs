@@ -130,8 +130,7 @@ fn publish(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     publish_uncounted(keyspace, call).map(|_| Reply::count(receivers))
 }
 
-/// Publishes without counting receivers. Scripts logged before cluster version 5 use this, because their budget must
-/// not be charged for the count.
+/// Publishes without counting receivers.
 pub(super) fn publish_uncounted(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     keyspace.publish(call.arg(1), call.arg(2), is_sharded(call));
     Ok(Reply::Integer(0))

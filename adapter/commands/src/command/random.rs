@@ -189,10 +189,6 @@ fn collect(visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
     Ok(names)
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::SeededRng as Chance;
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {

@@ -17,13 +17,12 @@ use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
-use adapter_api::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
 use bytes::Bytes;
 
-use super::reworded::{INVALID_REVISION, NOT_A_DATA_COMMAND};
 use super::wrappers;
 use super::{
-    Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, missing_keys, resolve, run_in_entry, text,
+    Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, legacy, missing_keys, resolve,
+    run_in_entry, text,
 };
 use crate::command::number::format_u64;
 use crate::command::random::SeededRng;
@@ -38,6 +37,9 @@ pub const EXEC: &str = "raft.exec";
 /// The name of the conditional command.
 pub const IF: &str = "raft.if";
 const THEN: &[u8] = b"then";
+
+pub(super) const INVALID_REVISION: &str = "ERR the revision must be a non-negative integer";
+pub(super) const NOT_A_DATA_COMMAND: &str = "ERR RAFT.IF runs only data commands";
 
 /// The error for a cluster version that does not support revisions.
 pub const NO_REVISIONS: Stop = Stop::text(
@@ -123,13 +125,13 @@ pub(super) fn split_if<'b>(args: &[&'b [u8]], database: u8) -> (Vec<Condition<'b
 pub(super) fn call_of_if<'a, 'b>(args: &'a [&'b [u8]], version: u16) -> Outcome<InnerCall<'a, 'b>> {
     let (conditions, at) = split_if(args, 0);
     if conditions.is_empty() {
-        return Err(INVALID_REVISION.at(version));
+        return Err(legacy::worded(INVALID_REVISION, version));
     }
     let inner = args.get(at..).filter(|inner| !inner.is_empty()).ok_or_else(|| text::wrong_arity(IF))?;
     let spec = resolve(inner)?;
     let is_data = matches!(spec.handler, Handler::Read(_) | Handler::Write(_));
     let is_allowed = is_data && !spec.flags.has(Flags::INTERNAL) && !spec.flags.has(Flags::VIEW_ONLY);
-    if is_allowed { Ok((spec, inner)) } else { Err(NOT_A_DATA_COMMAND.at(version)) }
+    if is_allowed { Ok((spec, inner)) } else { Err(legacy::worded(NOT_A_DATA_COMMAND, version)) }
 }
 
 fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
@@ -137,7 +139,8 @@ fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget
     let ((conditions, at), version) = (split_if(call.args, database), keyspace.cluster_version());
     let inner = call.args.get(at..).unwrap_or_default();
     // The proposing node has checked the client's call, and has then added its limits to a read-only script.
-    let has_limits = version >= WITH_CONDITIONAL_SCRIPT_LIMITS && inner.first() == Some(&SCRIPT.as_bytes());
+    let has_limits =
+        inner.first() == Some(&SCRIPT.as_bytes()) && !legacy::rejects_conditional_scripts(version);
     if !has_limits {
         call_of_if(call.args, version)?;
     }
@@ -225,10 +228,6 @@ fn conditions_of_exec<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Vec<Condition<'b>
     let conditions = pairs.chunks(3).map(condition).collect::<Option<_>>()?;
     Some((conditions, rest))
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::NO_REVISIONS as NONE_KEPT;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]

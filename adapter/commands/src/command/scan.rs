@@ -10,11 +10,10 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Order, Point};
-pub(super) use adapter_api::version::WITH_NO_VALUES;
-use adapter_api::version::{FIRST, WITH_LUA_CURSORS};
+use adapter_api::version::FIRST;
 
 use crate::command::arg::{self, is, meta_of};
-use crate::command::{Call, glob, meter, recent, text};
+use crate::command::{Call, glob, legacy, meter, text};
 
 /// The default `COUNT`.
 const DEFAULT_COUNT: usize = 10;
@@ -91,7 +90,7 @@ pub fn parse_for_key<'a>(
 ) -> Outcome<Option<ScanArgs<'a>>> {
     let from = parse_any_cursor(keyspace, call.arg(2))?;
     let names_only = match meta_of(keyspace, call.key(), kind)? {
-        Some(_) if kind == Kind::SortedSet && recent::enabled(keyspace) => Some("noscores"),
+        Some(_) if kind == Kind::SortedSet && !legacy::predates_redis_8(keyspace) => Some("noscores"),
         Some(_) => (kind == Kind::Hash).then_some("novalues"),
         None => return Ok(None),
     };
@@ -115,12 +114,14 @@ fn parse_cursor(bytes: &[u8]) -> Outcome<Option<Point>> {
 
 /// Like [`parse_cursor`], and accepts Lua's notation.
 fn parse_any_cursor(keyspace: &(impl Keyspace + ?Sized), bytes: &[u8]) -> Outcome<Option<Point>> {
-    let (first, fraction) =
-        match bytes.strip_suffix(b"e+14").filter(|_| keyspace.cluster_version() >= WITH_LUA_CURSORS) {
-            Some([first @ b'1'..=b'9']) => (first, &[][..]),
-            Some([first @ b'1'..=b'9', b'.', fraction @ ..]) if fraction.len() < 14 => (first, fraction),
-            _ => return parse_cursor(bytes),
-        };
+    let (first, fraction) = match bytes
+        .strip_suffix(b"e+14")
+        .filter(|_| !legacy::has_exact_cursors(keyspace.cluster_version()))
+    {
+        Some([first @ b'1'..=b'9']) => (first, &[][..]),
+        Some([first @ b'1'..=b'9', b'.', fraction @ ..]) if fraction.len() < 14 => (first, fraction),
+        _ => return parse_cursor(bytes),
+    };
     let mut digits = [b'0'; 15];
     digits[0] = *first;
     digits[1..=fraction.len()].copy_from_slice(fraction);
@@ -129,7 +130,7 @@ fn parse_any_cursor(keyspace: &(impl Keyspace + ?Sized), bytes: &[u8]) -> Outcom
 
 /// The first cursor after a point.
 fn cursor_after(Point(last): Point, version: u16) -> u64 {
-    if last < FIRST_LONG_CURSOR || version < WITH_LUA_CURSORS {
+    if last < FIRST_LONG_CURSOR || legacy::has_exact_cursors(version) {
         last + 1
     } else {
         (last + 1).next_multiple_of(10)
@@ -237,6 +238,7 @@ impl<'a> Pager<'a> {
 #[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {
     use super::*;
+    use adapter_api::version::WITH_LUA_CURSORS;
 
     fn args(text: &str) -> Vec<&[u8]> {
         text.split(' ').map(str::as_bytes).collect()

@@ -37,10 +37,6 @@ pub(super) fn look(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     Ok(if most.is_some() { Reply::Array(keys) } else { Reply::count(count) })
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::SLOT_KEYS as LOOK;
-
 #[cfg(test)]
 mod tests {
     use super::of;

@@ -515,7 +515,3 @@ impl Spec {
         }
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::Handler as Run;

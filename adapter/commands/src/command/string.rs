@@ -24,7 +24,9 @@ pub(crate) mod range;
 
 pub(super) use compare::is_comparison;
 
-use crate::command::{Flags, Group, Keys, Spec, recent};
+use adapter_api::version::WITH_REDIS_8;
+
+use crate::command::{Flags, Group, Keys, Spec};
 
 const READ_FAST: Flags = Flags::FAST;
 const WRITE: Flags = Flags::DENYOOM;
@@ -145,7 +147,7 @@ pub static COMMANDS: &[Spec] = &[
         .key("RW access update")
         .note("RW and UPDATE because it changes the TTL"),
     write("delex", -2, compare::delex)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(
             Flags::FAST,
             "8.4.0",
@@ -157,12 +159,12 @@ pub static COMMANDS: &[Spec] = &[
         )
         .key("RW delete variable_flags"),
     write("delifeq", 3, compare::delifeq)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(Flags::FAST, "9.0.0", DIGEST_COST, "Deletes a key if it holds the given string.")
         .syntax("key value")
         .key("RM delete"),
     read("digest", 2, compare::digest)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(READ_FAST, "8.4.0", DIGEST_COST, "Returns the 64-bit XXH3 hash of a string in hexadecimal.")
         .syntax("key"),
     read("getrange", 4, range::getrange)
@@ -232,7 +234,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("data(key value)...")
         .key("OW insert"),
     write("msetex", -4, multi::msetex)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .keys(Keys::CountedPairs)
         .with(
             WRITE.or(Flags::MOVABLE_KEYS),
@@ -297,7 +299,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key increment:double"),
     write("increx", -2, increx::increx)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(WRITE_FAST, "8.8.0", "O(1)", "Adds to a number within bounds, and sets its expiration time.")
         .syntax(
             "key [increment(BYFLOAT float:double | BYINT integer:integer)] [SATURATE] [LBOUND lowerbound] \

@@ -27,10 +27,10 @@ use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, MAX_DATABASES};
-use adapter_api::version::WITH_LIVE_ADOPTION;
 
 use super::generic::clear_client_databases;
 use super::{Call, Flags, Group, Keys, Spec, arg};
+use crate::command::legacy;
 
 /// The reserved key that holds the adoption state.
 pub const KEY: &[u8] = adapter_api::reserved::ADOPTION;
@@ -185,7 +185,7 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
         Some(state) if state.complete => return Err(COMPLETE),
         // An earlier attempt of the same node.
         Some(_) => discard(keyspace)?,
-        None if keyspace.cluster_version() >= WITH_LIVE_ADOPTION
+        None if !legacy::adopts_offline(keyspace)
             && keyspace.database_sizes()?.iter().any(|size| size.database < MAX_DATABASES) =>
         {
             return Err(Stop::say(format!("ERR {HAS_DATA}")));
@@ -250,16 +250,12 @@ fn aborts(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> O
 
 /// Removes what an attempt has loaded.
 fn discard(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
-    if keyspace.cluster_version() < WITH_LIVE_ADOPTION {
-        keyspace.clear()
-    } else {
-        clear_client_databases(keyspace)
-    }
+    if legacy::adopts_offline(keyspace) { keyspace.clear() } else { clear_client_databases(keyspace) }
 }
 
 /// Whether the selected database holds the cluster's own state, which stays usable during an adoption.
 pub(super) fn spares_selected(keyspace: &dyn Keyspace) -> bool {
-    keyspace.cluster_version() >= WITH_LIVE_ADOPTION && keyspace.selected() >= MAX_DATABASES
+    !legacy::adopts_offline(keyspace) && keyspace.selected() >= MAX_DATABASES
 }
 
 fn malformed() -> Stop {

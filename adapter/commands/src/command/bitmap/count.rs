@@ -3,13 +3,12 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind};
-use adapter_api::version::WITH_CHEAPER_SEARCHES;
 use bytes::Bytes;
 
 use super::chunks;
 use crate::command::arg::{int, is, meta_of};
 use crate::command::string::range::clip;
-use crate::command::{Call, meter, recent, text};
+use crate::command::{Call, legacy, text};
 
 const BIT_ARGUMENT: Stop = Stop::text("ERR The bit argument must be 1 or 0.");
 /// A search often ends at once, so it reads only this much at first.
@@ -39,7 +38,7 @@ fn mask(byte_at: u64, first_bit: u64, end_bit: u64) -> u8 {
 pub(super) fn bitcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let mut range = call.from(2);
     let to_end;
-    if recent::enabled(keyspace) {
+    if !legacy::predates_redis_8(keyspace) {
         if let [start] = range {
             to_end = [*start, &b"-1"[..]];
             range = &to_end;
@@ -98,7 +97,7 @@ pub(super) fn bitpos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     };
     let args = call.from(3);
     // Since Redis 7.4, a bad range is an error whatever the key holds.
-    if recent::enabled(keyspace) {
+    if !legacy::predates_redis_8(keyspace) {
         range_of_bitpos(args)?;
     }
     let missing = || Ok(Reply::Integer(-1));
@@ -153,8 +152,8 @@ fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64)
         Flow::Continue(())
     };
     let (start, stop) = (first / 8, end.div_ceil(8));
-    let begins_short = meter::allows_calls_of(keyspace, WITH_CHEAPER_SEARCHES);
-    let middle = if begins_short { stop.min(start + FIRST_SEARCHED_BYTES) } else { stop };
+    let middle =
+        if legacy::searches_in_full(keyspace) { stop } else { stop.min(start + FIRST_SEARCHED_BYTES) };
     if chunks::visit(keyspace, key, start, middle, &mut search)?.is_continue() {
         let _ = chunks::visit(keyspace, key, middle, stop, &mut search)?;
     }

@@ -8,7 +8,7 @@ use adapter_api::usage::Charge;
 
 use super::chunks;
 use crate::command::arg::{is, meta_of};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -42,7 +42,7 @@ impl Operation {
         Self::NAMES.into_iter().find(|(text, _)| is(name, text))
     }
 
-    fn is_recent(self) -> bool {
+    fn is_of_redis_8(self) -> bool {
         !matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
     }
 
@@ -70,16 +70,12 @@ impl Operation {
     }
 }
 
-/// Whether an operation of this name needs [`recent::VERSION`].
-pub(in crate::command) fn is_recent_operation(name: &[u8]) -> bool {
-    Operation::find(name).is_some_and(|(_, operation)| operation.is_recent())
-}
-
 /// `BITOP operation destination key [key …]`: returns the length of the result, that of the longest
 /// source. Shorter and missing sources count as followed by zeros. No source is held in memory whole.
 pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let found = Operation::find(call.arg(1));
-    let found = found.filter(|(_, operation)| !operation.is_recent() || recent::enabled(keyspace));
+    let found =
+        found.filter(|(_, operation)| !(operation.is_of_redis_8() && legacy::predates_redis_8(keyspace)));
     let (name, operation) = found.ok_or(text::SYNTAX)?;
     let (destination, sources) = (call.arg(2), call.from(3));
     if operation == Operation::Not && sources.len() != 1 {

@@ -65,9 +65,8 @@ pub(super) static COMMANDS: &[Spec] = &[
 pub async fn read(adapter: &dyn Adapter) -> Outcome<Option<State>> {
     match adapter.read(SHARED_STATE, vec![Bytes::from_static(READ.as_bytes())], 0).await.reply {
         Reply::Bulk(encoded) => {
-            // A read that was forwarded to an earlier release has no selection.
-            let (state, rest) = postcard::take_from_bytes(&encoded).map_err(|_| MALFORMED)?;
-            Ok(Some(if rest.is_empty() { state } else { State { selection: decode(rest)?, ..state } }))
+            let (state, selection) = decode(&encoded)?;
+            Ok(Some(State { selection, ..state }))
         }
         Reply::Error(text) => Err(Stop::Error(text)),
         _ => Ok(None),

@@ -26,8 +26,6 @@ mod shape;
 mod tests;
 mod trigonometry;
 
-pub(super) use polygon::searches_polygon;
-
 use adapter_api::version::WITH_GEO as VERSION;
 
 use crate::command::{Flags, Group, Keys, Spec};

@@ -5,7 +5,7 @@ use adapter_api::error::{Outcome, Stop};
 use super::grid::{Cell, Coordinates, FINEST, RADIAN, SCORES};
 use super::read;
 use super::trigonometry::{asin, cos, sin};
-use crate::command::arg::{is, parse_i64};
+use crate::command::arg::parse_i64;
 
 const TOO_FEW: Stop = Stop::text("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
 
@@ -77,9 +77,4 @@ fn degrees(y: f64, x: f64) -> f64 {
     let small = asin(x.abs().min(y.abs()) / length) / RADIAN;
     let acute = if y.abs() <= x.abs() { small } else { 90.0 - small };
     (if x < 0.0 { 180.0 - acute } else { acute }).copysign(y)
-}
-
-/// Whether the options contain `BYPOLYGON`. After `FROMMEMBER`, that word can only be a member name.
-pub(in crate::command) fn searches_polygon(options: &[&[u8]]) -> bool {
-    options.iter().take_while(|word| !is(word, "frommember")).any(|word| is(word, "bypolygon"))
 }

@@ -11,7 +11,7 @@ use super::polygon::Polygon;
 use super::read;
 use super::shape::{Area, Extent, Shape};
 use crate::command::arg::{int, is, meta_of};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 const BAD_COUNT: Stop = Stop::text("ERR COUNT must be > 0");
 const BAD_ANY: Stop = Stop::text("ERR the ANY argument requires COUNT argument");
@@ -171,7 +171,7 @@ impl<'a> Parser<'_, 'a> {
         // A polygon stands for both the center and the shape.
         let takes_center = is_search && options.polygon.is_none();
         let has_center = options.from_member || options.from_place || options.shape.is_some();
-        let takes_polygon = is_search && !has_center && recent::enabled(self.keyspace);
+        let takes_polygon = is_search && !has_center && !legacy::predates_redis_8(self.keyspace);
         match *rest {
             _ if is(word, "withdist") => options.with.distance = true,
             _ if is(word, "withhash") => options.with.hash = true,

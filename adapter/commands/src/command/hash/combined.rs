@@ -8,7 +8,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 use super::expire::TimeFormat;
 use super::named::{self, BAD_COUNT};
 use crate::command::arg::{int, is, meta_of, parse_i64};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 const NO_TIME: Stop = Stop::text("ERR missing expire time");
 const BAD_NUMBER: Stop = Stop::text("ERR invalid number of fields");
@@ -173,7 +173,7 @@ struct Options<'a, 'b> {
 impl<'a, 'b> Options<'a, 'b> {
     fn parse(keyspace: &dyn Keyspace, mut args: Args<'a, 'b>, wording: Syntax, now: u64) -> Outcome<Self> {
         let (mut time, mut condition, mut must_exist, mut fields) = (None, None, None, None);
-        let has_key_conditions = wording.has_conditions && recent::enabled(keyspace);
+        let has_key_conditions = wording.has_conditions && !legacy::predates_redis_8(keyspace);
         while let [option, rest @ ..] = args {
             args = rest;
             if is(option, "fields") {

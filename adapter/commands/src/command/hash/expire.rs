@@ -9,7 +9,7 @@ use super::named::{self, BAD_COUNT, BAD_COUNT_TO_EXPIRE};
 use crate::command::arg::{is, meta_of, parse_i64};
 use crate::command::generic::Condition;
 use crate::command::wall_clock::{to_log_time, to_unix_time};
-use crate::command::{Call, recent};
+use crate::command::{Call, legacy};
 
 /// The maximum expiry time of a field in Unix milliseconds. Redis limits it to 46 bits.
 pub const MAX_FIELD_DEADLINE: u64 = (1 << 46) - 1;
@@ -59,7 +59,7 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Out
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
     let deadline = form.deadline(&*keyspace, call.int(2)?, now)?;
-    let free_form = free_form(call.from(3)).filter(|_| recent::enabled(keyspace));
+    let free_form = free_form(call.from(3)).filter(|_| !legacy::predates_redis_8(keyspace));
     let (condition, fields) = match (free_form, Condition::of(call.arg(3))) {
         (Some(parsed), _) => parsed,
         (None, Some(condition)) => (condition, named::parse(call.from(4), BAD_COUNT_TO_EXPIRE)?),
@@ -102,11 +102,6 @@ fn free_form<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Condition, &'a [&'b [u8]])
         return None;
     }
     Some((Condition::parse(&[before, after].concat()).ok()?, fields))
-}
-
-/// Whether a call of `HEXPIRE` or its variants needs [`recent::VERSION`].
-pub(in crate::command) fn has_recent_conditions(args: &[&[u8]]) -> bool {
-    args.get(3..).and_then(free_form).is_some()
 }
 
 impl TimeFormat {

@@ -2,7 +2,8 @@
 //! requires a new cluster version.
 
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::version::WITH_CHECKED_PATHS;
+
+use crate::command::legacy;
 
 /// The maximum nesting depth of arrays and objects.
 pub(super) const MAX_DEPTH: usize = 127;
@@ -25,13 +26,13 @@ pub(super) const TOO_MUCH_WORK: Stop =
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     steps: usize,
-    /// Whether the command is from before [`WITH_CHECKED_PATHS`].
+    /// See [`legacy::has_unchecked_paths`].
     pub(super) has_old_paths: bool,
 }
 
 impl Budget {
     pub(super) fn at_version(version: u16) -> Self {
-        Self { steps: 0, has_old_paths: version < WITH_CHECKED_PATHS }
+        Self { steps: 0, has_old_paths: legacy::has_unchecked_paths(version) }
     }
 
     /// Counts steps, and fails once there are too many.

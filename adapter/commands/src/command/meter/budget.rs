@@ -73,6 +73,10 @@ impl Budget {
         Self::new(Usage::new(READ_MEMORY.load(Ordering::Relaxed), READ_WORK.load(Ordering::Relaxed), 0))
     }
 
+    pub(in crate::command) fn unlimited() -> Self {
+        Self::new(Usage::new(u64::MAX, u64::MAX, u64::MAX))
+    }
+
     pub(in crate::command) fn used(&self) -> Usage {
         self.used
     }

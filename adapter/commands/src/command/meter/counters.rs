@@ -12,6 +12,10 @@ const MIN_TRACKED_ROW: u64 = 256;
 /// So are the first rows, up to this size in total, so that short commands need no table.
 const UNTRACKED_BYTES: u64 = 256 << 10;
 
+/// A script's commands may take one step for this many instructions of its limit. The default limits of scripts and of
+/// commands then allow the same work.
+const INSTRUCTIONS_PER_STEP: u64 = 4;
+
 /// The memory of a reply. Short elements take several times their size on the wire.
 fn memory_of(reply: &Reply) -> u64 {
     const SLOT: u64 = 48;
@@ -64,6 +68,8 @@ pub(in crate::command) struct Meter {
     limits: Usage,
     /// The part of the limits that the command's arguments have paid for.
     pub(super) allowance: Usage,
+    /// The work that a script's own limit allows; `None` for a command.
+    script_work: Option<u64>,
     /// Memory that stays in use until the commit.
     kept: Cell<u64>,
     /// Memory that is freed when the running call ends.
@@ -78,6 +84,22 @@ pub(in crate::command) struct Meter {
 impl Meter {
     pub(super) fn new(left: Usage, allowance: Usage, written: Written) -> Self {
         Self { limits: left.saturating_add(allowance), allowance, written: written.into(), ..Self::default() }
+    }
+
+    /// Makes this the meter of a script whose limit is this many instructions.
+    pub(in crate::command) fn for_script(mut self, instructions: u64) -> Self {
+        let work = (instructions / INSTRUCTIONS_PER_STEP).saturating_add(self.allowance.work);
+        (self.limits.work, self.script_work) = (self.limits.work.min(work), Some(work));
+        self
+    }
+
+    pub(super) fn is_for_script(&self) -> bool {
+        self.script_work.is_some()
+    }
+
+    /// Whether a script's commands have done more work than its own limit allows.
+    pub(in crate::command) fn is_over_script_limit(&self) -> bool {
+        self.script_work.is_some_and(|limit| self.work.get() > limit)
     }
 
     /// Fails if a limit has been exceeded.
@@ -154,10 +176,8 @@ impl Meter {
     }
 
     pub(in crate::command) fn measured(&self) -> Measured {
-        let mut measured = Measured::default();
-        measured.kept = Usage::new(self.kept.get(), self.work.get(), self.disk.get());
-        measured.peak_memory = self.peak.get();
-        measured
+        let kept = Usage::new(self.kept.get(), self.work.get(), self.disk.get());
+        Measured { kept, peak_memory: self.peak.get() }
     }
 }
 
@@ -174,6 +194,24 @@ mod tests {
             meter.release(11);
             assert!(meter.hold(0).is_err());
         }
+    }
+
+    #[test]
+    fn a_script_has_the_lower_of_its_own_limit_and_that_of_a_command() {
+        for (steps, most, is_own) in [(6, 9, true), (7, 10, true), (8, 10, false)] {
+            let meter = Meter::new(Usage::new(7, 7, 7), Usage::new(3, 3, 3), Written::default())
+                .for_script(steps * INSTRUCTIONS_PER_STEP);
+            assert!(meter.work(most).is_ok() && !meter.is_over_script_limit());
+            assert_eq!((meter.work(1).is_err(), meter.is_over_script_limit()), (true, is_own));
+        }
+    }
+
+    #[test]
+    fn the_default_limit_of_a_script_allows_the_work_of_a_command() {
+        assert_eq!(
+            script::Limits::default().instructions / INSTRUCTIONS_PER_STEP,
+            Usage::IMPLIED_LIMITS.work
+        );
     }
 
     #[test]

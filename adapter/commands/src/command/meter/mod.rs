@@ -2,7 +2,10 @@
 //!
 //! A command runs on a [keyspace](Limited) that charges each primitive to a [`Meter`] and fails once a limit is exceeded.
 //! The command is then rolled back. Only logical sizes are counted, so all storages stop at the same point. Changing a
-//! price therefore needs a new cluster version.
+//! price therefore needs a new cluster version, and so does changing the primitives that a command calls.
+//!
+//! A faster algorithm needs no version if it runs below the meter. Add a keyspace method whose default is the present
+//! algorithm, and charge it exactly what that costs, as for `set_remove_all` and `copy_in_bulk`.
 //!
 //! Everything that a command reads counts as held until it ends. The functions here correct that for a command that
 //! streams, and declare allocations and loops that its reads do not show. They do nothing without a meter.
@@ -47,11 +50,6 @@ pub(super) fn hold(keyspace: &dyn Keyspace, len: usize) {
 /// Declares that a value of this length was dropped.
 pub(super) fn release(keyspace: &(impl Keyspace + ?Sized), len: usize) {
     let _ = keyspace.charge(Charge::Release(VALUE_OVERHEAD + len as u64));
-}
-
-/// Whether a command may make the calls that it makes from cluster version `since` on. See [`Keyspace::metered_version`].
-pub(super) fn allows_calls_of(keyspace: &dyn Keyspace, since: u16) -> bool {
-    keyspace.metered_version().is_none_or(|version| version >= since)
 }
 
 /// Returns `is_kept`, and releases the value if it is false. For the predicate of a filter.

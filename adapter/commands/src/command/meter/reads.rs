@@ -124,7 +124,6 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
         fn hash_meta(key: &[u8], field: &[u8]) -> Option<FieldMeta> [key, field];
         fn hash_has(key: &[u8], field: &[u8]) -> bool [key, field];
         fn hash_value_len(key: &[u8], field: &[u8]) -> u64 [key, field];
-        fn hash_len(key: &[u8]) -> u64 [key];
         fn set_has(key: &[u8], member: &[u8]) -> bool [key, member];
         fn zset_score(key: &[u8], member: &[u8]) -> Option<f64> [key, member];
         fn zset_rank(key: &[u8], score: f64, member: &[u8]) -> u64 [key, member];
@@ -160,7 +159,6 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
             Charge::Work(bytes) => self.meter.work(bytes / STEP_BYTES)?,
             Charge::KeepOneIn(count) => self.keeps_one_in.set(count.max(1)),
             Charge::Copy(key) => self.prepay_copy(key)?,
-            _ => {}
         }
         Ok(())
     }
@@ -170,9 +168,20 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
         let _ = self.charge(Charge::Work(bytes));
     }
 
-    /// In the log, a command must make the same calls on every storage.
+    /// In the log and in a script, a command must make the same calls on every storage.
     fn zset_is_ranked(&self, key: &[u8]) -> Outcome<bool> {
-        if self.inner.cluster_version() == u16::MAX { self.inner.zset_is_ranked(key) } else { Ok(true) }
+        let is_local = self.inner.cluster_version() == u16::MAX && !self.meter.is_for_script();
+        if is_local { self.inner.zset_is_ranked(key) } else { Ok(true) }
+    }
+
+    fn hash_len(&self, key: &[u8]) -> Outcome<u64> {
+        self.work(LOOKUP, key.len())?;
+        let len = self.inner.hash_len(key)?;
+        // Each call visits the expired fields, and a script can repeat it.
+        if self.meter.is_for_script() {
+            self.work(self.inner.meta(key)?.map_or(0, |meta| meta.len.saturating_sub(len)), 0)?;
+        }
+        Ok(len)
     }
 
     fn string(&self, key: &[u8]) -> Outcome<Option<Bytes>> {

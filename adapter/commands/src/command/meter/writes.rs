@@ -213,7 +213,6 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         fn set_cluster_version(version: u16) -> ();
         fn gathered() -> &mut EventBuffer;
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
-        fn adopt_speculated(args: &[&[u8]]) -> Outcome<Option<Reply>>;
         fn note_following(following: Following) -> ();
         fn set_replay(replay: Option<Replay>) -> ();
         fn mark() -> ();
@@ -262,6 +261,11 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         if self.meter.keep(ROW_OVERHEAD + (channel.len() + message.len()) as u64).is_ok() {
             self.inner.publish(channel, message, sharded);
         }
+    }
+
+    /// Only some nodes have a speculative result, and it would bypass the meter. A budget adopts and charges it instead.
+    fn adopt_speculated(&mut self, _args: &[&[u8]]) -> Outcome<Option<Reply>> {
+        Ok(None)
     }
 
     fn copy_in_bulk(&mut self, from: &[u8], database: u8, to: &[u8]) -> Outcome<bool> {

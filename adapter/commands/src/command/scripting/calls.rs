@@ -176,10 +176,6 @@ impl Calls {
     }
 }
 
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::CallStats as Tally;
-
 #[cfg(test)]
 mod tests {
     use super::*;

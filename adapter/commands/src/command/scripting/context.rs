@@ -6,15 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::MAX_DATABASES;
-use adapter_api::version::WITH_ARRAY_METATABLE;
-use adapter_api::version::WITH_CURRENT_PRICES;
-use script::{CostModel, Limits};
+use script::Limits;
 use smallvec::SmallVec;
 
 use super::calls::origin_of;
 use crate::acl::User;
 use crate::command::arg::parse_i64;
-use crate::command::dry_run;
+use crate::command::{dry_run, legacy};
 
 const MALFORMED: Stop = Stop::text("ERR malformed raft.script");
 
@@ -29,7 +27,7 @@ const IMPLIED_VERSION: u16 = 3;
 pub struct ScriptContext {
     /// The number of databases that the script can select.
     pub databases: u8,
-    /// The budget of Lua instructions, which also covers the work of library functions.
+    /// The budget of Lua instructions, which also covers library functions. It bounds the steps of commands too.
     pub instructions: u64,
     /// The limit on Lua memory, in bytes.
     pub memory: u64,
@@ -107,11 +105,7 @@ impl ScriptContext {
 
     pub(super) fn limits(&self) -> Limits {
         let memory = usize::try_from(self.memory).unwrap_or(usize::MAX);
-        let prices = match self.version {
-            ..WITH_CURRENT_PRICES => CostModel::Legacy,
-            WITH_CURRENT_PRICES..WITH_ARRAY_METATABLE => CostModel::WithoutArrayMetatable,
-            WITH_ARRAY_METATABLE.. => CostModel::Current,
-        };
+        let prices = legacy::scripts::cost_model(self.version);
         Limits { instructions: dry_run::budget(self.instructions), memory, prices, ..Limits::default() }
     }
 }

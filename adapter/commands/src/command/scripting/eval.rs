@@ -3,20 +3,17 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::{
-    WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS, WITH_METER, WITH_RETRYABLE_REJECTIONS,
-    WITH_UNCOUNTED_ATTEMPTS,
-};
 use bytes::Bytes;
-use script::{Failed, Library, Script, StateKind};
+use script::{Failed, Library, Limit, Script, StateKind};
 
 use super::calls::{self, Calls};
 use super::clock::Clock;
 use super::context::{self, ScriptContext};
-use super::host::{Commands, Data};
+use super::host::{Charging, Commands, Data};
 use super::worker::{Worker, with_worker};
-use super::{WITH_SHARED_STATE, digest, evaluated, functions, scripts};
-use crate::command::meter::Budget;
+use super::{digest, evaluated, functions, scripts};
+use crate::command::legacy::{self, ScriptMeter};
+use crate::command::meter::{Budget, Meter};
 use crate::command::{Call, ReadBudget, resolve, text};
 
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
@@ -77,7 +74,7 @@ pub(super) fn fcall_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
 /// The budget of a script that runs under this node's limits.
 fn local_budget(keyspace: &dyn Keyspace) -> ReadBudget {
     ReadBudget {
-        metered: (keyspace.cluster_version() >= WITH_METER).then(Budget::local),
+        metered: (!legacy::is_unmetered(keyspace.cluster_version())).then(Budget::local),
         ..ReadBudget::default()
     }
 }
@@ -137,9 +134,9 @@ fn run(
         // The previous script on this thread may have had different limits.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
-        if let (Data::Write(keyspace), Executable::Script(script), WITH_SHARED_STATE..)
-        | (Data::ReadInLog(keyspace), Executable::Script(script), WITH_CACHED_READ_SCRIPTS..) =
-            (&mut data, &runs, terms.version)
+        if !legacy::scripts::bypasses_cache(!data.may_be_written(), terms.version)
+            && let (Data::Write(keyspace) | Data::ReadInLog(keyspace), Executable::Script(script)) =
+                (&mut data, &runs)
         {
             let record_use = if named == Named::Hash { evaluated::touch } else { evaluated::used };
             record_use(&mut **keyspace, script)?;
@@ -183,19 +180,17 @@ fn find(
             let compiled = worker.interpreter.compile(&script);
             worker.settle(compiled)?;
             worker.keep(&script);
-            if let (Data::Write(keyspace), ..WITH_SHARED_STATE) = (data, version) {
-                scripts::add_evaluated(&mut **keyspace, &script)?;
+            if let Data::Write(keyspace) = data {
+                legacy::scripts::store(&mut **keyspace, &script, version)?;
             }
             Ok(Executable::Script(script))
         }
         Named::Hash => scripts::find(data.view(), name, worker).map(Executable::Script),
         Named::Function => {
-            // Earlier cluster versions match the name case-sensitively.
-            let name = match version {
-                ..WITH_CASELESS_FUNCTIONS => Bytes::copy_from_slice(name),
-                WITH_CASELESS_FUNCTIONS.. => {
-                    functions::registered(data.view(), name)?.ok_or(NO_SUCH_FUNCTION)?
-                }
+            let name = if legacy::scripts::has_case_sensitive_functions(version) {
+                Bytes::copy_from_slice(name)
+            } else {
+                functions::registered(data.view(), name)?.ok_or(NO_SUCH_FUNCTION)?
             };
             let library = functions::find(data.view(), &name, worker)?.ok_or(NO_SUCH_FUNCTION)?;
             Ok(Executable::Function(library, name))
@@ -241,13 +236,21 @@ impl Executable {
         let room_before = room.replies;
         let mut attempt = |size| {
             // How far the first attempt gets depends on what this node's interpreter has run before.
-            if terms.version >= WITH_UNCOUNTED_ATTEMPTS {
+            if !legacy::scripts::counts_abandoned_reads(terms.version) {
                 room.replies = room_before;
             }
             data.view().select(database);
             mark(data);
-            let meter = room.metered.as_ref().map(|budget| budget.meter(args));
-            let mut commands = Commands::new(data, room, meter.as_ref(), terms.clone(), is_read_only, seed);
+            let mut meter = None;
+            let charging = if ScriptMeter::applies(data.view(), terms.version) {
+                meter = room.metered.as_ref().map(|budget| budget.meter(args));
+                Charging::Legacy(ScriptMeter::new(room, meter.as_ref(), terms.version))
+            } else {
+                // The script of a followed Redis has no budget, but its own limit.
+                let whole = room.metered.as_ref().unwrap_or(&Budget::unlimited()).meter(args);
+                Charging::Meter(meter.insert(whole.for_script(terms.limits().instructions)))
+            };
+            let mut commands = Commands::new(data, charging, terms.clone(), is_read_only, seed);
             let result = match self {
                 Self::Script(script) => worker.interpreter.eval(script, keys, args, size, &mut commands),
                 Self::Function(library, name) => {
@@ -255,6 +258,12 @@ impl Executable {
                 }
             };
             let Commands { is_pending, failure, written, clock, told, .. } = commands;
+            let result = match result {
+                Err(Failed::Aborted) if meter.as_ref().is_some_and(Meter::is_over_script_limit) => {
+                    Err(Failed::OverLimit(Limit::Instructions))
+                }
+                result => result,
+            };
             let is_over_own_limit = matches!(result, Err(Failed::OverLimit(_)));
             let exceeded = meter.as_ref().and_then(|meter| match &result {
                 Ok(reply) | Err(Failed::Reply(reply)) => meter.keep_reply(reply).err(),
@@ -285,7 +294,7 @@ impl Executable {
             }
             // `RAFT.ONCE` must know that a script that was stopped at its first write had no effect.
             let may_be_rejected =
-                terms.is_full && written.is_nothing() && terms.version >= WITH_RETRYABLE_REJECTIONS;
+                terms.is_full && written.is_nothing() && !legacy::stores_rejections(terms.version);
             match result {
                 Ok(Some(Reply::Error(text))) if may_be_rejected && text.starts_with("OOM ") => {
                     Err(Stop::Error(text))

@@ -166,7 +166,7 @@ fn affected(keyspace: &dyn Keyspace, new: &[Library]) -> Outcome<Vec<Vec<u8>>> {
 
 /// The newest API that a library may need if the running entry loads it.
 fn api(keyspace: &dyn Keyspace) -> Api {
-    if crate::command::recent::enabled(keyspace) { Api::Current } else { Api::Legacy }
+    if crate::command::legacy::predates_redis_8(keyspace) { Api::Legacy } else { Api::Current }
 }
 
 /// `FUNCTION LOAD [REPLACE] code`

@@ -8,33 +8,25 @@ use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::reserved::RESERVED;
 use adapter_api::usage;
-use adapter_api::version::{WITH_ALL_BLOCKING, WITH_ORDERED_ZSCAN, WITH_SCRIPT_SORT, WITH_WAIT};
 use script::{Aborted, Host, LogLevel};
 
-use super::WITH_SHARED_STATE;
 use super::calls::Calls;
 use super::clock::Clock;
 use super::context::ScriptContext;
 use super::digest::Written;
-use super::metered::Metered;
 use crate::command::generic::{sort_for_script, sort_ro_for_script};
 use crate::command::meter::{Limited, Meter};
-use crate::command::pubsub::publish_uncounted;
 use crate::command::random::SeededRng;
-use crate::command::zset::zscan_in_hash_order;
 use crate::command::{
-    self, Call, Flags, Group, Handler, ReadBudget, Spec, arg, generic, lookup, recent, stream, subscribers,
-    text,
+    self, Call, Flags, Group, Handler, Spec, arg, generic, legacy, lookup, subscribers, text,
 };
 
 const UNKNOWN: Stop = Stop::text("ERR Unknown Redis command called from script");
 const ARITY: Stop = Stop::text("ERR Wrong number of args calling Redis command from script");
-const NOT_ALLOWED: Stop = Stop::text("ERR This Redis command is not allowed from script");
+pub(in crate::command) const NOT_ALLOWED: Stop =
+    Stop::text("ERR This Redis command is not allowed from script");
 const READ_ONLY: Stop = Stop::text("ERR Write commands are not allowed from read-only scripts.");
 const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
-
-/// The blocking commands that scripts may not call before that version.
-const LEGACY_NOSCRIPT: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 /// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
 const INFO: &str = "# Server\r\nredis_version:7.4.0\r\n\r\n# Replication\r\nrole:master\r\n";
@@ -70,19 +62,21 @@ impl Data<'_> {
     }
 }
 
+/// What charges the commands of a script.
+pub(super) enum Charging<'r> {
+    Meter(&'r Meter),
+    Legacy(legacy::ScriptMeter<'r>),
+}
+
 /// Runs the commands of one run of a script.
 pub(super) struct Commands<'r, 'k> {
     data: &'r mut Data<'k>,
-    room: &'r mut ReadBudget,
-    /// Counts all calls, from cluster version 7 on.
-    meter: Option<&'r Meter>,
+    charging: Charging<'r>,
     terms: ScriptContext,
     /// The script declares `no-writes`, which applies even if `data` is writable.
     is_read_only: bool,
     seed: u64,
     calls: u32,
-    /// The cost of the last call, in Lua instructions.
-    work: u64,
     /// Values must first be fetched from a remote storage. The script continues, to discover other missing values; it
     /// is then rolled back and run again.
     pub(super) is_pending: bool,
@@ -97,8 +91,7 @@ pub(super) struct Commands<'r, 'k> {
 impl<'r, 'k> Commands<'r, 'k> {
     pub(super) fn new(
         data: &'r mut Data<'k>,
-        room: &'r mut ReadBudget,
-        meter: Option<&'r Meter>,
+        charging: Charging<'r>,
         terms: ScriptContext,
         is_read_only: bool,
         seed: u64,
@@ -106,13 +99,11 @@ impl<'r, 'k> Commands<'r, 'k> {
         let (written, told) = (Written::default(), Calls::of_run(terms.origin));
         Self {
             data,
-            room,
-            meter,
+            charging,
             terms,
             is_read_only,
             seed,
             calls: 0,
-            work: 0,
             is_pending: false,
             failure: None,
             written,
@@ -156,9 +147,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         if !spec.arity_allows(args.len()) {
             return Err(ARITY);
         }
-        let is_too_early = self.terms.version < WITH_ALL_BLOCKING && LEGACY_NOSCRIPT.contains(&spec.name)
-            || self.terms.version < recent::VERSION && spec.name == "waitaof";
-        if spec.flags.has(Flags::NOSCRIPT) || is_too_early {
+        if spec.flags.has(Flags::NOSCRIPT) || legacy::scripts::forbids(spec, self.terms.version) {
             return Err(NOT_ALLOWED);
         }
         if let Some(user) = &self.terms.user {
@@ -193,24 +182,15 @@ impl<'r, 'k> Commands<'r, 'k> {
     }
 
     fn run_allowed(&mut self, spec: &'static Spec, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
-        match spec.handler {
+        if let Some(outcome) = legacy::scripts::intercept(self.data.view(), spec, args, self.terms.version) {
+            return outcome;
+        }
+        let call = &Call { args, seed };
+        match legacy::scripts::handler(spec, self.terms.version).unwrap_or_else(|| handler(spec)) {
             Handler::Front => self.front(spec, args),
             Handler::Read(_) if spec.flags.has(Flags::VIEW_ONLY) => Err(NOT_ALLOWED),
-            // Since Redis 7.4, blocking stream reads in a script return at once instead.
-            _ if self.terms.version < recent::VERSION && stream::waits(args, false) => {
-                Err(Stop::say(format!(
-                    "ERR {} command is not allowed with BLOCK option from scripts",
-                    command::text::shown(args[0])
-                )))
-            }
             Handler::Read(run) => {
-                // A script's reads determine its writes, so they must be identical on every node.
-                let run = match (spec.name, self.terms.version) {
-                    ("zscan", ..WITH_ORDERED_ZSCAN) => zscan_in_hash_order,
-                    ("sort_ro", WITH_SCRIPT_SORT..) => sort_ro_for_script,
-                    _ => run,
-                };
-                let reply = self.read(|keyspace| run(keyspace, &Call { args, seed }));
+                let reply = self.read(|keyspace| run(keyspace, call));
                 if let Some(gathered) = self.data.gathered() {
                     gathered.script_read(|| {
                         spec.key_indices(args).into_iter().map(|index| args[index]).collect()
@@ -218,77 +198,50 @@ impl<'r, 'k> Commands<'r, 'k> {
                 }
                 reply
             }
-            Handler::Write(_) | Handler::Nested(_) => self.write(spec, args, seed),
+            Handler::Write(run) => {
+                self.write(spec, args, |keyspace| command::run_write(keyspace, spec, run, call, None))
+            }
+            // The nested call would bypass the checks made for this one.
+            Handler::Nested(_) => Err(NOT_ALLOWED),
         }
     }
 
     fn read(&mut self, run: impl FnOnce(&dyn Keyspace) -> Outcome<Reply>) -> Outcome<Reply> {
-        let limited = self.meter.map(|meter| Limited::new(self.data.view(), meter));
-        let view = limited.as_ref().map_or(self.data.view(), |limited| limited);
-        let keyspace = Metered::new(view, self.terms.version);
-        let reply = run(&keyspace);
-        self.work = keyspace.work();
-        match self.meter {
-            Some(meter) => meter.end_call(reply, false),
-            None => self.room.take(reply?),
+        let keyspace = self.data.view();
+        match &mut self.charging {
+            Charging::Meter(meter) => meter.end_call(run(&Limited::new(keyspace, meter)), false),
+            Charging::Legacy(meter) => meter.read(keyspace, run),
         }
     }
 
-    fn write(&mut self, spec: &Spec, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+    fn write(
+        &mut self,
+        spec: &Spec,
+        args: &[&[u8]],
+        run: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<Reply>,
+    ) -> Outcome<Reply> {
         let Data::Write(keyspace) = &mut *self.data else { return Err(READ_ONLY) };
-        let keyspace = &mut **keyspace;
-        match spec.handler {
-            Handler::Write(run) => {
-                let run = match (spec.name, self.terms.version) {
-                    ("sort", WITH_SCRIPT_SORT..) => sort_for_script,
-                    ("publish" | "spublish", ..WITH_SHARED_STATE) => publish_uncounted,
-                    _ => run,
-                };
-                if spec.group == Group::PubSub && self.meter.is_none() {
-                    // Like replies, messages stay in memory until the whole run is applied.
-                    self.room.fill(args.iter().map(|arg| arg.len()).sum())?;
-                }
-                let database = keyspace.selected();
-                let mut limited;
-                let keyspace: &mut dyn KeyspaceMut = match self.meter {
-                    Some(meter) => {
-                        limited = Limited::new(keyspace, meter);
-                        &mut limited
-                    }
-                    None => keyspace,
-                };
-                let mut keyspace = Metered::new(keyspace, self.terms.version);
-                let reply = command::run_write(&mut keyspace, spec, run, &Call { args, seed }, None);
-                self.work = keyspace.work();
-                if reply.is_ok() {
-                    self.written.add(database, args);
-                }
-                match self.meter {
-                    Some(meter) => meter.end_call(reply, false),
-                    None => reply,
-                }
-            }
-            // The nested call would bypass the checks made for this one.
-            _ => Err(NOT_ALLOWED),
-        }
+        let database = keyspace.selected();
+        let reply = match &mut self.charging {
+            Charging::Meter(meter) => meter.end_call(run(&mut Limited::new(&mut **keyspace, meter)), false),
+            Charging::Legacy(meter) => meter.write(&mut **keyspace, spec, args, run),
+        }?;
+        self.written.add(database, args);
+        Ok(reply)
     }
 
     /// Runs the commands that the proxy normally serves locally and that make sense in a script.
     fn front(&mut self, spec: &Spec, args: &[&[u8]]) -> Outcome<Reply> {
-        let has_shared_state = self.terms.version >= WITH_SHARED_STATE;
         match (spec.name, args) {
             ("ping", [_]) => Ok(Reply::status("PONG")),
             ("ping", [_, text]) | ("echo", [_, text]) => Ok(Reply::bulk(text)),
-            ("time", _) if has_shared_state => self.clock.tick(self.data.view()).map(time),
-            ("time", _) => Ok(time(self.data.view().now_ms().saturating_mul(1000))),
-            ("info", [name, ..]) if has_shared_state && arg::is(name, "info") => {
-                Ok(Reply::Verbatim(INFO.into()))
-            }
-            (subcommand, [_, _, rest @ ..]) if has_shared_state && spec.group == Group::PubSub => {
+            ("time", _) => self.clock.tick(self.data.view()).map(time),
+            ("info", [name, ..]) if arg::is(name, "info") => Ok(Reply::Verbatim(INFO.into())),
+            (subcommand, [_, _, rest @ ..]) if spec.group == Group::PubSub => {
                 self.read(|keyspace| subscribers::pubsub(keyspace, subcommand, rest))
             }
             // In a script, `WAIT` does not block and cannot query other nodes.
-            ("wait", [_, count, timeout]) if self.terms.version >= WITH_WAIT => {
+            ("wait", [_, count, timeout]) => {
                 arg::int(count).and(arg::int(timeout)).map(|_| Reply::Integer(0))
             }
             ("waitaof", [_, local, replicas, timeout]) => {
@@ -305,6 +258,15 @@ impl<'r, 'k> Commands<'r, 'k> {
     }
 }
 
+/// The handler of a command in a script. Its reads determine its writes, so they must be identical on every node.
+fn handler(spec: &Spec) -> Handler {
+    match spec.name {
+        "sort" => Handler::Write(sort_for_script),
+        "sort_ro" => Handler::Read(sort_ro_for_script),
+        _ => spec.handler,
+    }
+}
+
 /// The command, or the subcommand, that a script names.
 fn visible(args: &[&[u8]]) -> Option<&'static Spec> {
     let spec = lookup(args.first()?).filter(|spec| !spec.flags.has(Flags::INTERNAL))?;
@@ -315,19 +277,21 @@ fn visible(args: &[&[u8]]) -> Option<&'static Spec> {
 }
 
 /// The reply to `TIME`.
-fn time(now_us: u64) -> Reply {
+pub(in crate::command) fn time(now_us: u64) -> Reply {
     let texts =
         [now_us / 1_000_000, now_us % 1_000_000].map(|number| Reply::bulk(number.to_string().as_bytes()));
     Reply::Array(texts.into())
 }
 
 impl Host for Commands<'_, '_> {
-    fn work(&self) -> u64 {
-        self.work
+    fn take_legacy_cost(&mut self) -> u64 {
+        match &mut self.charging {
+            Charging::Meter(_) => 0,
+            Charging::Legacy(meter) => std::mem::take(&mut meter.work),
+        }
     }
 
     fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Aborted> {
-        self.work = 0;
         match self.run(args) {
             Ok(reply) => Ok(reply),
             // A call may have been stopped halfway, so the script must not catch this error.

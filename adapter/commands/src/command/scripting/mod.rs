@@ -4,7 +4,6 @@
 //! |---|---|
 //! | [`eval`] | execution of EVAL, EVALSHA, FCALL and their read-only variants |
 //! | [`host`] | dispatch of the commands that a script calls |
-//! | [`metered`] | the cost of those commands |
 //! | [`calls`] | a record of those commands, for statistics and MONITOR |
 //! | [`worker`] | the per-thread interpreter and its caches |
 //! | [`scripts`] | SCRIPT, and the replicated scripts |
@@ -27,9 +26,6 @@ mod eval;
 mod evaluated;
 mod functions;
 mod host;
-mod metered;
-#[cfg(test)]
-mod released_costs;
 mod scripts;
 #[cfg(test)]
 mod tests;
@@ -38,11 +34,13 @@ mod worker;
 pub use context::{ScriptContext, limit_reads};
 pub use eval::{is_reading_run, is_run};
 pub use functions::library_name;
+pub(super) use host::{NOT_ALLOWED, time};
+pub(super) use scripts::add as add_script;
 pub use scripts::sha_of;
 
-use super::wrappers;
-use adapter_api::version::WITH_SHARED_STATE;
+use adapter_api::version::{WITH_CACHED_READ_SCRIPTS, WITH_REDIS_8};
 
+use super::wrappers;
 use crate::command::arg::is;
 use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut};
 
@@ -108,7 +106,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         "Runs a script with what it may use.",
     ),
     Spec { flags: Flags::INTERNAL, ..Spec::write(CACHE, 2, G, scripts::cache).keys(Keys::None) }
-        .brought_by(adapter_api::version::WITH_CACHED_READ_SCRIPTS)
+        .brought_by(WITH_CACHED_READ_SCRIPTS)
         .with(NONE, "7.2.0", "O(N) in the length of the script", "Caches the script of an EVAL_RO."),
     Spec::read(READS_ONLY, -3, G, eval::reads_only).keys(Keys::None).with(
         Flags::INTERNAL,
@@ -154,7 +152,7 @@ static SUB_SCRIPT: &[Spec] = &[
         flags: Flags::NOSCRIPT.or(Flags::STALE),
         ..Spec::read("show", 3, G, scripts::show).keys(Keys::None)
     }
-    .brought_by(super::recent::VERSION)
+    .brought_by(WITH_REDIS_8)
     .with(NONE, "8.0.0", "O(1)", "Returns the source of a script in the script cache.")
     .syntax("sha1"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::write("flush", -2, G, scripts::flush).keys(Keys::None) }
@@ -270,7 +268,3 @@ fn is_flush(options: &[&[u8]]) -> bool {
         _ => false,
     }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::ScriptContext as Terms;

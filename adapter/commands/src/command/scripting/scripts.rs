@@ -15,11 +15,6 @@ const BAD_FLUSH: Stop = Stop::text("ERR SCRIPT FLUSH only support SYNC|ASYNC opt
 const TOO_MANY: Stop = Stop::text("ERR too many scripts: SCRIPT FLUSH removes them");
 pub(super) const NOT_BUSY: Stop = Stop::text("NOTBUSY No scripts in execution right now.");
 
-/// Before cluster version 5, EVAL stops caching once this many scripts are stored. Applications that interpolate values
-/// into their scripts would otherwise fill the disks.
-const MAX_EVALUATED: u64 = 1024;
-/// Before cluster version 5, EVAL does not cache larger scripts.
-const MAX_EVALUATED_BYTES: usize = 64 * 1024;
 /// The maximum number of scripts that SCRIPT LOAD stores.
 const MAX_LOADED: u64 = 64 * 1024;
 
@@ -57,18 +52,8 @@ pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) ->
     })
 }
 
-/// Caches an EVAL script if the limits allow it. Used before cluster version 5.
-pub(super) fn add_evaluated(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
-    let selected = keyspace.selected();
-    keyspace.select(SCRIPTS);
-    let is_small = script.body().len() <= MAX_EVALUATED_BYTES;
-    let result = if is_small { add(keyspace, script, MAX_EVALUATED) } else { Ok(false) };
-    keyspace.select(selected);
-    result.map(drop)
-}
-
 /// Adds a script to the selected database, which may hold up to `most`. Returns whether the script is now stored.
-fn add(keyspace: &mut dyn KeyspaceMut, script: &Script, most: u64) -> Outcome<bool> {
+pub(in crate::command) fn add(keyspace: &mut dyn KeyspaceMut, script: &Script, most: u64) -> Outcome<bool> {
     if keyspace.meta(script.sha())?.is_some() {
         return Ok(true);
     }
@@ -168,20 +153,6 @@ mod tests {
         })
         .unwrap();
         keyspace
-    }
-
-    #[test]
-    fn the_legacy_eval_cache_stops_at_its_count_and_size_limits() {
-        let is_cached = |count: u64, bytes: usize| {
-            let (mut keyspace, script) =
-                (with_scripts(count - 1), Script::parse(vec![b' '; bytes].into()).unwrap());
-            add_evaluated(&mut keyspace, &script).unwrap();
-            in_database(&keyspace, SCRIPTS, || keyspace.meta(script.sha())).unwrap().is_some()
-        };
-        for (step, fits) in [(0, true), (1, true), (2, false)] {
-            assert_eq!(is_cached(MAX_EVALUATED - 1 + step as u64, 1), fits);
-            assert_eq!(is_cached(1, MAX_EVALUATED_BYTES - 1 + step), fits);
-        }
     }
 
     #[test]

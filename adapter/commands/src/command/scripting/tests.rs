@@ -103,11 +103,14 @@ fn a_script_is_charged_for_the_work_of_its_commands() {
     call(&mut keyspace, &["SETRANGE", "string", "10000000", "x"]).unwrap();
     call(&mut keyspace, &["PFADD", "sketch", "a"]).unwrap();
     call(&mut keyspace, &["PFDEBUG", "TODENSE", "sketch"]).unwrap();
-    let terms =
-        String::from_utf8(ScriptContext { instructions: 2_000_000, ..ScriptContext::default() }.encode())
-            .unwrap();
-    let mut run = |source: &str, times: &str| {
-        let args = ["raft.script", &terms, "EVAL", source, "0", times];
+    let expire = "redis.call('HSET', 'hash', 'live', 1) for i = 1, 5000 do redis.call('HSET', 'hash', i, i) \
+                  redis.call('HPEXPIRE', 'hash', 1, 'FIELDS', 1, i) end";
+    call(&mut keyspace, &["EVAL", expire, "0"]).unwrap();
+    keyspace.set_now(2_000_000);
+    let mut run = |version, source: &str, times: &str| {
+        keyspace.set_cluster_version(version);
+        let terms = ScriptContext { instructions: 2_000_000, version, ..ScriptContext::default() };
+        let args = ["raft.script", &String::from_utf8(terms.encode()).unwrap(), "EVAL", source, "0", times];
         call(&mut keyspace, &args).map(|_| ())
     };
     for source in [
@@ -118,18 +121,44 @@ fn a_script_is_charged_for_the_work_of_its_commands() {
         "local eight = {} for i = 1, 8 do eight[i] = 'sketch' end \
          for i = 1, ARGV[1] do redis.call('PFCOUNT', unpack(eight)) end",
         "for i = 1, ARGV[1] do redis.call('SETRANGE', 'new', 9e6, 'x') redis.call('DEL', 'new') end",
+        "for i = 1, ARGV[1] do redis.call('HLEN', 'hash') end",
     ] {
-        run(source, "4").unwrap();
-        assert!(
-            says(run(source, "400").map(|()| Reply::OK)).starts_with("ERR script ran for too long"),
-            "{source}"
-        );
+        for (version, too_many) in
+            [(version::WITH_SINGLE_METER - 1, "400"), (version::WITH_SINGLE_METER, "800")]
+        {
+            run(version, source, "4").unwrap();
+            let error = says(run(version, source, too_many).map(|()| Reply::OK));
+            assert!(error.starts_with("ERR script ran for too long"), "{version} {source}: {error}");
+        }
     }
-    run(
-        "for i = 1, ARGV[1] do redis.call('LRANGE', 'list', 0, 9) redis.call('GETRANGE', 'string', 0, 9) end",
-        "400",
-    )
-    .unwrap();
+    let cheap =
+        "for i = 1, ARGV[1] do redis.call('LRANGE', 'list', 0, 9) redis.call('GETRANGE', 'string', 0, 9) end";
+    run(version::WITH_SINGLE_METER - 1, cheap, "400").unwrap();
+    run(version::WITH_SINGLE_METER, cheap, "400").unwrap();
+}
+
+#[test]
+fn the_older_of_an_entry_and_its_script_decides_whether_commands_cost_instructions() {
+    // Each run of `KEYS` takes 1,000 steps, or 10,000 instructions of the script meter.
+    let (new, old) = (version::WITH_SINGLE_METER, version::WITH_SINGLE_METER - 1);
+    for (entry, script, fits) in
+        [(old, old, false), (old, u16::MAX, false), (new, old, false), (new, new, true)]
+    {
+        let (mut keyspace, mut commands) = (keyspace(), CommandBuffer::default());
+        call(&mut keyspace, &["EVAL", "for i = 1, 1000 do redis.call('SET', i, i) end", "0"]).unwrap();
+        let terms =
+            ScriptContext { instructions: 100_000, version: script, ..ScriptContext::default() }.encode();
+        commands.push(&[
+            b"raft.script",
+            &terms,
+            b"EVAL",
+            b"for i = 1, 15 do redis.call('KEYS', 'x') end",
+            b"0",
+        ]);
+        let batch = Batch::new(1_000_250, 0, [&commands]).at_version(entry);
+        let replies = run_batch(&mut keyspace, &batch, || true).unwrap();
+        assert_eq!(replies == [Reply::Null], fits, "{entry} {script}: {replies:?}");
+    }
 }
 
 #[test]

@@ -2,9 +2,8 @@
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Point, gather};
-use adapter_api::version::WITH_CHEAPER_SEARCHES;
 
-use crate::command::meter;
+use crate::command::{legacy, meter};
 
 /// Fewer members are looked up.
 pub(super) const MIN_MEMBERS: usize = 8;
@@ -26,7 +25,7 @@ impl Other<'_> {
         keyspace: &dyn Keyspace,
         members: &[&[u8]],
     ) -> Outcome<Vec<Option<f64>>> {
-        let points = meter::allows_calls_of(keyspace, WITH_CHEAPER_SEARCHES)
+        let points = (!legacy::searches_in_full(keyspace))
             .then(|| Vec::from_iter(members.iter().map(|member| Point::of(member))));
         let Some(points) = points.filter(|points| suits_scan(points, self.len)) else {
             return gather(members.iter().map(|member| match self.kind {

@@ -4,14 +4,13 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind};
 use adapter_api::usage::Charge;
-use adapter_api::version::WITH_CLUSTERED_POPS;
 
 use super::members::smembers;
 use super::{clusters, picks};
 use crate::command::arg::{self, meta_of};
 use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
-use crate::command::{Call, text};
+use crate::command::{Call, legacy, text};
 
 /// `SPOP key [count]`
 pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
@@ -38,7 +37,7 @@ pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         return Ok(all);
     }
     let visit: &mut random::Visit<'_> = &mut |from, each| keyspace.set_visit(key, from, each);
-    let members = if keyspace.cluster_version() >= WITH_CLUSTERED_POPS && clusters::suit(meta.len, count) {
+    let members = if clusters::suit(meta.len, count) && !legacy::pops_singly(keyspace) {
         keyspace.charge(Charge::KeepOneIn(random::WINDOW / clusters::CLUSTER.min(count)))?;
         clusters::pick(&mut chance, meta.len, count, visit)?
     } else {

@@ -12,7 +12,7 @@ use super::references::{self, Policy};
 use super::{Head, Id};
 use crate::command::arg::{self, is};
 use crate::command::wall_clock::to_unix_time;
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 const BOTH: Stop =
     Stop::text("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
@@ -50,8 +50,12 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     /// Parses the options, for XADD (`adds`) up to and including the id, and returns the remaining arguments.
-    /// `is_recent` enables the options of [`recent::VERSION`].
-    fn parse<'c>(adds: bool, is_recent: bool, mut words: &'c [&'a [u8]]) -> Outcome<(Self, &'c [&'a [u8]])> {
+    /// `has_redis_8` enables the options of Redis 8.
+    fn parse<'c>(
+        adds: bool,
+        has_redis_8: bool,
+        mut words: &'c [&'a [u8]],
+    ) -> Outcome<(Self, &'c [&'a [u8]])> {
         let mut options = Self::default();
         while let [word, rest @ ..] = words {
             words = rest;
@@ -67,13 +71,14 @@ impl<'a> Options<'a> {
                 words = &rest[1..];
             } else if adds && is(word, "nomkstream") {
                 options.no_new_stream = true;
-            } else if let Some(policy) = Policy::named(word).filter(|_| is_recent && options.policy.is_none())
+            } else if let Some(policy) =
+                Policy::named(word).filter(|_| has_redis_8 && options.policy.is_none())
             {
                 options.policy = Some(policy);
-            } else if adds && is_recent && is(word, "idmp") && rest.len() >= 2 {
+            } else if adds && has_redis_8 && is(word, "idmp") && rest.len() >= 2 {
                 options.set_producer(rest[0], Some(rest[1]))?;
                 words = &rest[2..];
-            } else if adds && is_recent && is(word, "idmpauto") && !rest.is_empty() {
+            } else if adds && has_redis_8 && is(word, "idmpauto") && !rest.is_empty() {
                 options.set_producer(rest[0], None)?;
                 words = &rest[1..];
             } else if adds {
@@ -151,13 +156,6 @@ impl<'a> Options<'a> {
     }
 }
 
-/// Whether the words after the key of XADD (`adds`) or XTRIM need [`recent::VERSION`].
-pub(in crate::command) fn has_recent_options(adds: bool, words: &[&[u8]]) -> bool {
-    let is_plain = adds && words.first().is_some_and(|word| *word == b"*");
-    let is_recent = |options: Options<'_>| options.policy.is_some() || options.producer.is_some();
-    !is_plain && Options::parse(adds, true, words).is_ok_and(|(options, _)| is_recent(options))
-}
-
 /// Whether the words after the key of a replicated XADD are those of a duplicate. Redis replicates it although it has
 /// added nothing, and so with `*` instead of an id.
 pub(in crate::command) fn is_unapplied_duplicate(words: &[&[u8]]) -> bool {
@@ -168,7 +166,7 @@ pub(in crate::command) fn is_unapplied_duplicate(words: &[&[u8]]) -> bool {
 /// `XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMP pid iid | IDMPAUTO pid] [MAXLEN|MINID [=|~] threshold [LIMIT count]]
 /// *|id field value [field value …]`
 pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let (options, fields) = Options::parse(true, recent::enabled(keyspace), call.from(2))?;
+    let (options, fields) = Options::parse(true, !legacy::predates_redis_8(keyspace), call.from(2))?;
     let Some(wanted) = options.id.filter(|_| !fields.is_empty() && fields.len().is_multiple_of(2)) else {
         return Err(text::wrong_arity("xadd"));
     };
@@ -231,7 +229,7 @@ fn new_id(head: &Head, wanted: RequestedId, now_ms: u64) -> Outcome<Id> {
 
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]`
 pub(super) fn xtrim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let (options, _) = Options::parse(false, recent::enabled(keyspace), call.from(2))?;
+    let (options, _) = Options::parse(false, !legacy::predates_redis_8(keyspace), call.from(2))?;
     let Some(mut head) = Head::find(keyspace, call.key())? else { return Ok(Reply::Integer(0)) };
     let trimmed = options.trim(keyspace, call.key(), &mut head, None)?;
     if trimmed > 0 {

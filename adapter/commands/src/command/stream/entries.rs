@@ -4,11 +4,11 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
 use adapter_api::usage::Charge;
-use adapter_api::version::WITH_SIZED_TRIMMING;
 use bytes::Bytes;
 
 use super::Id;
 use super::records::{Head, corrupt, entry_name, id_of, pack_fields, successor, unpack_fields};
+use crate::command::legacy;
 use crate::command::meter;
 
 /// An entry: its id, and its record.
@@ -286,7 +286,7 @@ impl Trim {
 
     /// The entries in a node. `XADD` judges by its own entry, which saves a read for each call.
     fn node_len(&self, keyspace: &dyn Keyspace, key: &[u8], head: &Head, excess: u64) -> Outcome<u64> {
-        if keyspace.cluster_version() < WITH_SIZED_TRIMMING {
+        if legacy::trims_by_count(keyspace) {
             return Ok(NODE_ENTRIES);
         }
         let (mut count, mut bytes) = self.added_bytes.map_or((0, 0), |bytes| (1, bytes));

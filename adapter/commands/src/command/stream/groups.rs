@@ -4,14 +4,13 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::WITH_BOUNDED_ENTRIES_READ;
 
 use super::Head;
 use super::group::{self, OpenGroup};
 use super::id::{parse, parse_any};
 use super::records::{Group, all_of_group};
 use crate::command::arg::{self, is};
-use crate::command::{Call, text};
+use crate::command::{Call, legacy, text};
 
 const NO_STREAM: Stop = Stop::text(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM \
@@ -62,9 +61,11 @@ struct Options {
 
 impl Options {
     fn read_of(&self, keyspace: &dyn Keyspace, head: &Head) -> Option<u64> {
-        self.read.map(|read| {
-            if keyspace.cluster_version() < WITH_BOUNDED_ENTRIES_READ { read } else { read.min(head.added) }
-        })
+        self.read.map(
+            |read| {
+                if legacy::has_unbounded_entries_read(keyspace) { read } else { read.min(head.added) }
+            },
+        )
     }
 
     fn parse(call: &Call<'_>, creates: bool) -> Outcome<Self> {

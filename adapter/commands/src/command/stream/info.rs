@@ -10,7 +10,7 @@ use super::idempotence::Tracker;
 use super::records::{Consumer, Group};
 use super::{Head, Id, group};
 use crate::command::arg::{self, is};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 /// Entries per radix tree node in Redis. Used only to emulate the `radix-tree-*` fields.
 pub(super) const NODE: u64 = 100;
@@ -79,7 +79,7 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
         ("recorded-first-entry-id", Reply::Bulk(head.first.text())),
     ];
     // These fields of Redis 8 appear only on streams that use idempotence.
-    if recent::enabled(keyspace)
+    if !legacy::predates_redis_8(keyspace)
         && let Some(tracker) = Tracker::find(keyspace, key)?
     {
         fields.extend(tracker.info().map(|(name, value)| (name, Reply::count(value))));

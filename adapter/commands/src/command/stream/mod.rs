@@ -49,7 +49,7 @@ mod tests;
 #[cfg(test)]
 mod thresholds;
 
-pub(super) use add::{has_recent_options, is_unapplied_duplicate};
+pub(super) use add::is_unapplied_duplicate;
 pub(super) use copy::copy;
 pub use id::Id;
 pub(super) use read::{ReadArgs, waits};

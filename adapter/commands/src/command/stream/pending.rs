@@ -6,7 +6,6 @@ use std::collections::btree_map::Entry;
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::WITH_SHORT_PAGES;
 
 use super::Id;
 use super::group::{self, OpenGroup};
@@ -14,15 +13,14 @@ use super::id::{parse, parse_end, parse_start};
 use super::records::{Group, Pending};
 use crate::command::arg::{self, is};
 use crate::command::number::format_u64;
-use crate::command::{Call, meter, text};
+use crate::command::{Call, legacy, text};
 
 /// Pending entries per page of a scan.
 const PAGE: u64 = 256;
 
 /// Page sizes for finding `wanted` pending entries: a first page just large enough, then full pages.
 pub(super) fn page_sizes(keyspace: &dyn Keyspace, wanted: u64) -> impl Iterator<Item = u64> + use<> {
-    let is_short = meter::allows_calls_of(keyspace, WITH_SHORT_PAGES);
-    let first = is_short.then(|| wanted.saturating_add(1).min(PAGE));
+    let first = (!legacy::reads_full_pages(keyspace)).then(|| wanted.saturating_add(1).min(PAGE));
     first.into_iter().chain(std::iter::repeat(PAGE))
 }
 

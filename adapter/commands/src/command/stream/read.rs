@@ -12,7 +12,7 @@ use super::id::parse;
 use super::records::{Group, Pending, corrupt};
 use super::{Head, Id, idle};
 use crate::command::arg::{self, is};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 const NOT_IN_XREAD: Stop =
     Stop::text("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
@@ -171,13 +171,13 @@ fn answer(served: Vec<(Reply, Reply)>) -> Reply {
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`
 pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let args = ReadArgs::parse(call.args, recent::enabled(keyspace))?;
+    let args = ReadArgs::parse(call.args, !legacy::predates_redis_8(keyspace))?;
     let places = args.keys.iter().zip(args.ids);
     let places = places.map(|(key, id)| {
         let head = Head::find(keyspace, key)?;
         let after = match (*id, &head) {
-            (b"+", None) if recent::enabled(keyspace) => Id::MIN,
-            (b"+", Some(head)) if recent::enabled(keyspace) => {
+            (b"+", None) if !legacy::predates_redis_8(keyspace) => Id::MIN,
+            (b"+", Some(head)) if !legacy::predates_redis_8(keyspace) => {
                 entries::last_id(keyspace, key, head)?.and_then(Id::previous).unwrap_or(Id::MIN)
             }
             _ => read_after(head.as_ref(), id)?,
@@ -209,7 +209,7 @@ pub(in crate::command) fn read_after(head: Option<&Head>, id: &[u8]) -> Outcome<
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key …]
 /// id [id …]`
 pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let args = ReadArgs::parse(call.args, recent::enabled(keyspace))?;
+    let args = ReadArgs::parse(call.args, !legacy::predates_redis_8(keyspace))?;
     let Some((name, consumer)) = args.group else { return Err(NO_GROUP) };
     let mut places = Vec::with_capacity(args.keys.len());
     for (key, id) in args.keys.iter().zip(args.ids) {
@@ -218,7 +218,7 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
         }
         places.push(match *id {
             b"$" => return Err(NO_DOLLAR),
-            b"+" if recent::enabled(keyspace) => return Err(NO_PLUS),
+            b"+" if !legacy::predates_redis_8(keyspace) => return Err(NO_PLUS),
             b">" => None,
             // As in Redis, the maximum id is equivalent to `>`.
             id => Some(parse(id, 0)?).filter(|id| *id != Id::MAX),

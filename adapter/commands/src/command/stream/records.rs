@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use super::Id;
 use crate::command::arg::meta_of;
-use crate::command::recent;
+use crate::command::legacy;
 
 /// The name of the metadata record.
 const HEAD: &[u8] = &[0];
@@ -219,7 +219,7 @@ impl Pending {
 
     /// A delivery count after one more delivery.
     pub(super) fn count_after(keyspace: &dyn Keyspace, count: u64) -> u64 {
-        let most = if recent::enabled(keyspace) { Self::MAX_DELIVERIES } else { u64::MAX };
+        let most = if legacy::predates_redis_8(keyspace) { u64::MAX } else { Self::MAX_DELIVERIES };
         count.saturating_add(1).min(most)
     }
 

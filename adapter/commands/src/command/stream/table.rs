@@ -1,9 +1,10 @@
 //! The table of the stream commands.
 
-use crate::command::{Flags, Group, Keys, Spec, recent};
+use adapter_api::version::WITH_REDIS_8;
 pub(in crate::command) use adapter_api::version::WITH_STREAMS as VERSION;
 
 use super::{add, claim, delete, groups, idempotence, idle, info, pending, range, read, release};
+use crate::command::{Flags, Group, Keys, Spec};
 
 const G: Group = Group::Stream;
 const NONE: Flags = Flags::NONE;
@@ -35,7 +36,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key group id...")
         .key("RW update"),
     Spec::write("xackdel", -6, G, delete::xackdel)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(
             FAST,
             "8.2.0",
@@ -86,7 +87,7 @@ pub static COMMANDS: &[Spec] = &[
              from the PEL",
         )]),
     Spec::write("xcfgset", -2, G, idempotence::xcfgset)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(FAST, "8.6.0", "O(1)", "Sets how long and how many idempotent messages a stream remembers.")
         .syntax("key [IDMP-DURATION idmp-duration:integer] [IDMP-MAXSIZE idmp-maxsize:integer]")
         .key("RW update"),
@@ -116,7 +117,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key id...")
         .key("RW delete"),
     Spec::write("xdelex", -5, G, delete::xdelex)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(
             FAST,
             "8.2.0",
@@ -126,12 +127,12 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key [condition(KEEPREF | DELREF | ACKED)] IDS(numids:integer id...)")
         .key("RW delete"),
     Spec::write("xidmprecord", 5, G, idempotence::xidmprecord)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(FAST.or(Flags::DENYOOM), "8.6.2", "O(1)", "Records the idempotent ID of an existing message.")
         .syntax("key pid iid stream-id")
         .key("RW update"),
     Spec::write("xnack", -7, G, release::xnack)
-        .brought_by(recent::VERSION)
+        .brought_by(WITH_REDIS_8)
         .with(
             FAST,
             "8.8.0",
@@ -140,7 +141,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key group mode(SILENT | FAIL | FATAL) IDS(numids:integer id...) [RETRYCOUNT count] [FORCE]")
         .key("RW update"),
-    Spec::read(CLAIMABLE, 4, G, idle::claimable).brought_by(recent::VERSION).with(
+    Spec::read(CLAIMABLE, 4, G, idle::claimable).brought_by(WITH_REDIS_8).with(
         Flags::INTERNAL.or(Flags::SLOW),
         "7.4.0",
         "O(N) with N being the number of pending entries.",

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::expiry::Expiry;
 use super::options::SetOptions;
 use crate::command::arg::{is, meta_of};
-use crate::command::{Call, recent, text};
+use crate::command::{Call, legacy, text};
 
 /// `GET key`
 pub(super) fn get(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
@@ -38,7 +38,7 @@ pub(super) fn notify_set(keyspace: &mut dyn KeyspaceMut, key: &[u8], expires: bo
 /// EXAT … | PXAT … | KEEPTTL]`
 pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, value) = (call.key(), call.arg(2));
-    let options = SetOptions::parse(call.from(3), recent::enabled(keyspace))?;
+    let options = SetOptions::parse(call.from(3), !legacy::predates_redis_8(keyspace))?;
     let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "set")).transpose()?;
     if !options.reads_key() {
         // The common case needs no read.

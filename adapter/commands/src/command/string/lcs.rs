@@ -4,11 +4,10 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, Kind, gather};
 use adapter_api::usage::Charge;
-use adapter_api::version::WITH_LCS_COST;
 use bytes::Bytes;
 
 use crate::command::arg::{self, MAX_STRING, is};
-use crate::command::{Call, text};
+use crate::command::{Call, legacy, text};
 
 /// The options of LCS.
 #[derive(Default)]
@@ -59,7 +58,7 @@ pub(super) fn lcs(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     }
     let values = gather([1, 2].map(|index| keyspace.string(call.arg(index))))?;
     let [left, right]: [Bytes; 2] = [0, 1].map(|index| values[index].clone().unwrap_or_default());
-    if keyspace.cluster_version() >= WITH_LCS_COST {
+    if !legacy::has_free_lcs_table(keyspace) {
         keyspace.count_work(cells * size_of::<u32>() as u64);
     }
     keyspace.charge(Charge::Hold(cells * size_of::<u32>() as u64))?;

@@ -5,10 +5,10 @@
 use std::borrow::Cow;
 
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::version::WITH_LAZY_ATTRIBUTES;
 use serde_json::Value as Json;
 
 use super::attributes;
+use crate::command::legacy;
 
 /// The limits on the length of an expression and on its nesting.
 pub(super) const MAX_BYTES: usize = 64 << 10;
@@ -142,11 +142,11 @@ impl Filter {
         *work += (self.source_len + fields * attributes.len()) as u64;
         let result = if attributes.is_empty() {
             None
-        } else if version >= WITH_LAZY_ATTRIBUTES {
-            self.evaluate(&|name| Value::of_text(attributes::field(attributes, name)?))
-        } else {
+        } else if legacy::parses_all_attributes(version) {
             let parsed: Json = serde_json::from_slice(attributes).unwrap_or_default();
             self.evaluate(&|name| Value::of_json(parsed.get(name)?))
+        } else {
+            self.evaluate(&|name| Value::of_text(attributes::field(attributes, name)?))
         };
         result == Some(true)
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::source::{Source, number};
 use super::{Scored, members, sort, store, with_scores};
 use crate::command::arg::{self, int_at_least, is};
-use crate::command::{Call, meter, recent, text};
+use crate::command::{Call, legacy, meter, text};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -106,13 +106,6 @@ pub(super) fn zintercard(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     Ok(Reply::count(count.min(most)))
 }
 
-/// Whether the arguments from `numkeys` on say `AGGREGATE COUNT`.
-pub(in crate::command) fn aggregates_counts(args: &[&[u8]]) -> bool {
-    let keys = args.first().and_then(|count| usize::try_from(arg::parse_i64(count)?).ok());
-    let options = keys.and_then(|keys| args.get(keys + 1..)).unwrap_or_default();
-    options.windows(2).any(|pair| is(pair[0], "aggregate") && is(pair[1], "count"))
-}
-
 struct Request<'a> {
     operation: Operation,
     sources: Vec<Source<'a>>,
@@ -143,7 +136,7 @@ impl<'a> Request<'a> {
             keys.iter().zip(metas).map(|(key, meta)| Source::new(key, meta)).collect::<Outcome<Vec<_>>>()?;
         let mut request =
             Self { operation, sources, aggregate: Aggregate::Sum, with_scores: false, limit: 0 };
-        request.parse_options(options, stores, recent::enabled(keyspace))?;
+        request.parse_options(options, stores, !legacy::predates_redis_8(keyspace))?;
         Ok(request)
     }
 

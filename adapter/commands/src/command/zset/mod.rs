@@ -28,9 +28,8 @@ mod tests;
 mod walk;
 
 pub(super) use add::zadd;
-pub(super) use algebra::aggregates_counts;
 pub(super) use pop::{parse_end, pop_first_present, zmpop};
-pub(super) use read::zscan_in_hash_order;
+pub(super) use read::page_in_hash_order;
 pub use table::COMMANDS;
 
 use std::cmp::Ordering;

@@ -95,15 +95,11 @@ fn add_scored(items: &mut Vec<Reply>, member: &[u8], score: f64, names_only: boo
     }
 }
 
-/// `ZSCAN` in hash order even for small sets, as scripts see it before cluster version 4.
-pub(in crate::command) fn zscan_in_hash_order(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    match scan::parse_for_key(keyspace, call, Kind::SortedSet)? {
-        Some(args) => page_in_hash_order(keyspace, call.key(), &args),
-        None => Ok(scan::empty()),
-    }
-}
-
-fn page_in_hash_order(keyspace: &dyn Keyspace, key: &[u8], args: &ScanArgs<'_>) -> Outcome<Reply> {
+pub(in crate::command) fn page_in_hash_order(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    args: &ScanArgs<'_>,
+) -> Outcome<Reply> {
     let Some(from) = args.from else {
         return Ok(scan::empty());
     };

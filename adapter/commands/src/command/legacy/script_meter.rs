@@ -1,12 +1,10 @@
-//! A keyspace wrapper that meters the work of a script's commands.
-//!
-//! Lua's instruction count does not reflect the cost of a command: `KEYS` visits every key, and `BITCOUNT` may read
-//! half a gigabyte. Unmetered, a script that repeats such a command would block all writes for hours, on every node.
-//! The meter counts the operations that commands request, which are the same on all nodes and storages.
+//! The second meter of scripts before cluster version 8, which charges the primitives of their commands as Lua
+//! instructions.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 
+use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::{Class, EventBuffer};
 use adapter_api::keyspace::{
@@ -15,8 +13,11 @@ use adapter_api::keyspace::{
     Point, RecordVisitor, ScoreStart, ScoreVisitor,
 };
 use adapter_api::usage::Charge;
-use adapter_api::version::{WITH_CHEAP_FIELD_LOOKUP, WITH_RANKS};
+use adapter_api::version::{WITH_CHEAP_FIELD_LOOKUP, WITH_RANKS, WITH_SINGLE_METER};
 use bytes::Bytes;
+
+use crate::command::meter::{Limited, Meter};
+use crate::command::{Group, ReadBudget, Spec};
 
 /// The cost of one lookup or modification, in Lua instructions.
 const STEP: u64 = 40;
@@ -26,6 +27,71 @@ const ITEM: u64 = 10;
 const BYTES: u64 = 32;
 /// A string write beyond this offset is also charged for its zero padding. Also caps the cost of a range removal.
 const BULK_THRESHOLD: u64 = 64 * 1024;
+
+/// Runs and charges the commands of one run of a script.
+pub(in crate::command) struct ScriptMeter<'r> {
+    /// Bounds replies and messages if there is no `meter`.
+    room: &'r mut ReadBudget,
+    /// The meter of commands, from cluster version 7 on.
+    meter: Option<&'r Meter>,
+    version: u16,
+    /// The cost of the last call, in Lua instructions.
+    pub(in crate::command) work: u64,
+}
+
+impl<'r> ScriptMeter<'r> {
+    /// Whether it charges a script of this version. One that was logged without limits has only that of its entry.
+    pub(in crate::command) fn applies(keyspace: &dyn Keyspace, version: u16) -> bool {
+        version.min(keyspace.cluster_version()) < WITH_SINGLE_METER
+    }
+
+    pub(in crate::command) fn new(room: &'r mut ReadBudget, meter: Option<&'r Meter>, version: u16) -> Self {
+        Self { room, meter, version, work: 0 }
+    }
+
+    pub(in crate::command) fn read(
+        &mut self,
+        keyspace: &dyn Keyspace,
+        run: impl FnOnce(&dyn Keyspace) -> Outcome<Reply>,
+    ) -> Outcome<Reply> {
+        let limited = self.meter.map(|meter| Limited::new(keyspace, meter));
+        let keyspace = Metered::new(limited.as_ref().map_or(keyspace, |limited| limited), self.version);
+        let reply = run(&keyspace);
+        self.work = keyspace.work();
+        match self.meter {
+            Some(meter) => meter.end_call(reply, false),
+            None => self.room.take(reply?),
+        }
+    }
+
+    pub(in crate::command) fn write(
+        &mut self,
+        keyspace: &mut dyn KeyspaceMut,
+        spec: &Spec,
+        args: &[&[u8]],
+        run: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<Reply>,
+    ) -> Outcome<Reply> {
+        if spec.group == Group::PubSub && self.meter.is_none() {
+            // Like replies, messages stay in memory until the whole run is applied.
+            self.room.fill(args.iter().map(|arg| arg.len()).sum())?;
+        }
+        let mut limited;
+        let keyspace: &mut dyn KeyspaceMut = match self.meter {
+            Some(meter) => {
+                limited = Limited::new(keyspace, meter);
+                &mut limited
+            }
+            None => keyspace,
+        };
+        let mut keyspace = Metered::new(keyspace, self.version);
+        let reply = run(&mut keyspace);
+        self.work = keyspace.work();
+        match self.meter {
+            Some(meter) => meter.end_call(reply, false),
+            None => reply,
+        }
+    }
+}
 
 /// Meters the operations on the keyspace that `K` borrows.
 pub(super) struct Metered<K> {

@@ -1,0 +1,102 @@
+//! What commands did at earlier cluster versions. A log entry is replayed with the behavior of its own version.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | here | one predicate for each small difference; all are false at the current version |
+//! | [`errors`] | the earlier wording of errors |
+//! | [`scripts`] | the calls, the cache and the Lua prices of older scripts |
+//! | [`script_meter`] | the second meter of scripts |
+
+mod errors;
+#[cfg(test)]
+mod released_costs;
+mod script_meter;
+pub(super) mod scripts;
+
+use adapter_api::keyspace::Keyspace;
+use adapter_api::version::{self, FIRST};
+pub(super) use errors::worded;
+pub(super) use script_meter::ScriptMeter;
+
+use super::{Spec, generic, scan};
+
+/// The first cluster version at which a call may enter the log or a script. Later options are not considered: handlers
+/// reject those themselves.
+pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
+    let of_arguments = match spec.name {
+        "restore" => args.get(3).map_or(FIRST, |payload| generic::version_of_payload(payload)),
+        "hscan" if scan::has_no_values(args) => version::WITH_NO_VALUES,
+        _ => FIRST,
+    };
+    spec.version.max(of_arguments)
+}
+
+/// The options and checks of Redis 7.4, Redis 8 and Valkey 9 do not exist.
+pub(super) fn predates_redis_8(keyspace: &(impl Keyspace + ?Sized)) -> bool {
+    keyspace.cluster_version() < version::WITH_REDIS_8
+}
+
+/// Entries have no limits, and commands no meter.
+pub(super) fn is_unmetered(version: u16) -> bool {
+    version < version::WITH_METER
+}
+
+/// `RAFT.ONCE` stores an `OOM` or `LOADING` error like any other reply.
+pub(super) fn stores_rejections(version: u16) -> bool {
+    version < version::WITH_RETRYABLE_REJECTIONS
+}
+
+/// `RAFT.IF` rejects a script that is wrapped with its limits.
+pub(super) fn rejects_conditional_scripts(version: u16) -> bool {
+    version < version::WITH_CONDITIONAL_SCRIPT_LIMITS
+}
+
+/// An adoption blocks and discards the internal databases too, and checks only the selected one for data.
+pub(super) fn adopts_offline(keyspace: &(impl Keyspace + ?Sized)) -> bool {
+    keyspace.cluster_version() < version::WITH_LIVE_ADOPTION
+}
+
+/// A scan cursor has all its digits, and is not accepted in Lua's notation.
+pub(super) fn has_exact_cursors(version: u16) -> bool {
+    version < version::WITH_LUA_CURSORS
+}
+
+/// JSON paths compare single values, allow no blank after `$`, and are not type-checked.
+pub(super) fn has_unchecked_paths(version: u16) -> bool {
+    version < version::WITH_CHECKED_PATHS
+}
+
+/// `VSIM … FILTER` parses all attributes of an element.
+pub(super) fn parses_all_attributes(version: u16) -> bool {
+    version < version::WITH_LAZY_ATTRIBUTES
+}
+
+/// `SPOP` seeks once for each member.
+pub(super) fn pops_singly(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_CLUSTERED_POPS
+}
+
+/// Approximate trimming of a stream ignores the size of its entries.
+pub(super) fn trims_by_count(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_SIZED_TRIMMING
+}
+
+/// `ENTRIESREAD` may exceed the entries that were added.
+pub(super) fn has_unbounded_entries_read(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_BOUNDED_ENTRIES_READ
+}
+
+/// `LCS` is not charged for filling its table.
+pub(super) fn has_free_lcs_table(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_LCS_COST
+}
+
+/// A script's intersections look up each member, and its `BITPOS` begins with a full read.
+pub(super) fn searches_in_full(keyspace: &dyn Keyspace) -> bool {
+    keyspace.metered_version().is_some_and(|version| version < version::WITH_CHEAPER_SEARCHES)
+}
+
+/// A script reads pending entries only in full pages.
+pub(super) fn reads_full_pages(keyspace: &dyn Keyspace) -> bool {
+    keyspace.metered_version().is_some_and(|version| version < version::WITH_SHORT_PAGES)
+}
