@@ -154,13 +154,10 @@ impl Interpreter {
     }
 
     /// Reads and runs a library's code, which registers its functions. Runs in a fresh state, within [`Limits::LOAD`].
-    pub fn load(&mut self, source: Bytes) -> Result<Library, Failed> {
-        self.load_with(source, Api::Current)
-    }
-
-    /// Like `load`, with an API no newer than `newest`. The legacy API is tried first, so that a stored library
+    ///
+    /// The API is no newer than `newest`. The legacy API is tried first, so that a stored library
     /// registers the same functions as when it was stored.
-    pub fn load_with(&mut self, source: Bytes, newest: Api) -> Result<Library, Failed> {
+    pub fn load(&mut self, source: Bytes, newest: Api) -> Result<Library, Failed> {
         match Self::load_once(source.clone(), Api::Legacy) {
             Err(Failed::Reply(_)) if newest != Api::Legacy => Self::load_once(source, newest),
             loaded => loaded,

@@ -40,7 +40,7 @@ const LAST: u8 = 3;
 const RAISE: u8 = 4;
 const WRAPPED: u8 = 5;
 /// Bytes of a batch before its first command.
-pub const HEADER: usize = 1 + 8 + 8 + 4;
+pub(crate) const HEADER: usize = 1 + 8 + 8 + 4;
 /// Bytes of an upload chunk before its payload.
 const PIECE_HEADER: usize = HEADER + 8 + 8;
 /// The size of an upload's final entry.

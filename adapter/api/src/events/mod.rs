@@ -288,7 +288,7 @@ impl EventBuffer {
     }
 
     /// Emits the notification if the current command changed a key, followed by `del` if that removed the key.
-    pub fn notified_of_change(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
+    pub(crate) fn notified_of_change(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
         let done = std::mem::take(&mut self.done);
         if done != LastChange::Nothing {
             self.notified(class, name, database, key);

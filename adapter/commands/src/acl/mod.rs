@@ -83,7 +83,7 @@ impl User {
     }
 
     /// Whether the user has all permissions, including those for future commands.
-    pub fn may_do_everything(&self) -> bool {
+    pub(crate) fn may_do_everything(&self) -> bool {
         self.selectors.iter().any(Selector::is_everything)
     }
 

@@ -133,11 +133,6 @@ impl User {
 
     /// Checks the `BY` and `GET` options of `SORT`. The keys that they read depend on the data, so they require read
     /// access to all keys.
-    pub fn may_sort(&self, spec: &'static Spec, args: &[&[u8]]) -> Result<(), Stop> {
-        self.may_sort_by(spec, args, Stage::Admission)
-    }
-
-    /// Like `may_sort`, for use while a log entry is applied.
     pub(crate) fn may_sort_in_log(
         &self,
         spec: &'static Spec,

@@ -28,7 +28,7 @@ use crate::command::number::format_u64;
 /// The internal command that returns all users.
 pub const ALL: &str = "raft.users";
 /// The internal command that stores and deletes users.
-pub const CHANGE: &str = "raft.acl";
+pub(crate) const CHANGE: &str = "raft.acl";
 pub(super) const AS: &str = "raft.as";
 
 pub(super) const USER_DELETED: &str =

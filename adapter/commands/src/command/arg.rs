@@ -31,7 +31,7 @@ impl<'a> Call<'a> {
 }
 
 /// Parses digits with an optional sign, like C's `strtoul`: a negative number wraps around.
-pub fn parse_c_u64(bytes: &[u8]) -> Option<u64> {
+pub(crate) fn parse_c_u64(bytes: &[u8]) -> Option<u64> {
     let (is_negative, digits) = match bytes {
         [b'-', digits @ ..] => (true, digits),
         [b'+', digits @ ..] => (false, digits),
@@ -63,7 +63,7 @@ pub fn is(bytes: &[u8], option: &str) -> bool {
 }
 
 /// Returns a key's metadata, or `WRONGTYPE` if the key exists and is not of `kind`.
-pub fn meta_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8], kind: Kind) -> Outcome<Option<Meta>> {
+pub(crate) fn meta_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8], kind: Kind) -> Outcome<Option<Meta>> {
     let meta = keyspace.meta(key)?;
     match meta {
         Some(found) if found.kind != kind => Err(text::WRONG_TYPE),
@@ -73,7 +73,7 @@ pub fn meta_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8], kind: Kind) -> O
 
 /// Converts inclusive `start stop` indices to a half-open range within `len`, as Redis does. Negative indices count
 /// from the end. Returns `None` for an empty range.
-pub fn index_range(start: i64, stop: i64, len: u64) -> Option<(u64, u64)> {
+pub(crate) fn index_range(start: i64, stop: i64, len: u64) -> Option<(u64, u64)> {
     let len = i64::try_from(len).ok()?;
     let from_end = |index: i64| if index < 0 { index.saturating_add(len) } else { index };
     let start = from_end(start).max(0);

@@ -20,7 +20,7 @@ use crate::command::{Flags, Group, Keys, Spec};
 const WRITE: Flags = Flags::DENYOOM;
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("setbit", 4, Group::Bitmap, bit::setbit)
         .tells("setbit")
         .with(

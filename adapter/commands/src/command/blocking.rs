@@ -26,7 +26,7 @@ const COUNTED: Keys = Keys::Counted { count: 2, extra: 0 };
 const WAITS: Flags = Flags::BLOCKING;
 
 /// The blocking list and sorted set commands.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("blpop", -3, Group::List, blpop)
         .keys(ALL_BUT_LAST)
         .with(

@@ -10,7 +10,7 @@ const ADMIN: Flags = STALE.or(Flags::ADMIN).or(Flags::DANGEROUS);
 const CHANGE: Flags = ADMIN.or(Flags::NO_ASYNC_LOADING);
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::front("asking", 1, Group::Cluster, Flags::FAST)
         .with(Flags::NONE, "3.0.0", "O(1)", "Signals that a cluster client is following an -ASK redirect.")
         .in_categories("@connection"),

@@ -35,7 +35,7 @@ const SCAN_COST: &str = "O(1) for every call. O(N) for a complete iteration, inc
 const PER_FIELD: &str = "O(N) where N is the number of specified fields";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("hset", -4, Group::Hash, field::hset)
         .tells("hset")
         .with(WRITE_FAST, "2.0.0", HSET_COST, "Creates or modifies the value of a field in a hash.")

@@ -18,7 +18,7 @@ const SHUTDOWN_COST: &str = "O(N) when saving, where N is the total number of ke
                              otherwise O(1)";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     server(
         "bgrewriteaof",
         1,

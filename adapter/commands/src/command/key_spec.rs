@@ -98,27 +98,27 @@ impl Spec {
     }
 
     /// Declares flags for arguments that are not among the command's [`Keys`], such as shard channels.
-    pub const fn key_at(self, first: i16, last: i16, does: &'static str) -> Self {
+    pub(crate) const fn key_at(self, first: i16, last: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, KeyPosition::At { first, last }))
     }
 
     /// Declares flags for the key after the keyword `word`, which is searched for from index `from`.
-    pub const fn key_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
+    pub(crate) const fn key_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, KeyPosition::Behind { word, from }))
     }
 
     /// Declares flags for all arguments after the keyword `word`.
-    pub const fn all_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
+    pub(crate) const fn all_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, KeyPosition::AllBehind { word, from }))
     }
 
     /// Declares flags for the first half of the arguments after the keyword `word`, as in XREAD.
-    pub const fn keys_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
+    pub(crate) const fn keys_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, KeyPosition::HalfBehind { word, from }))
     }
 
     /// Declares flags for keys whose positions cannot be specified.
-    pub const fn key_somewhere(self, does: &'static str) -> Self {
+    pub(crate) const fn key_somewhere(self, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, KeyPosition::Unknown))
     }
 

@@ -85,15 +85,15 @@ pub fn is_long(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<bool> {
     Ok(elements >= ELEMENTS)
 }
 
-/// Runs only the handler of a [`candidate`], which is the step that [`KeyspaceMut::adopt_speculated`] replaces.
-pub fn run(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]]) -> Outcome<Reply> {
+fn run(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]]) -> Outcome<Reply> {
     match resolve(args)?.handler {
         Handler::Write(run) => run(keyspace, &Call { args, seed: 0 }),
         Handler::Read(_) | Handler::Nested(_) | Handler::Front => Err(Stop::Pending),
     }
 }
 
-/// Like [`run`], and measures the usage if the call is metered. After an error, the keyspace must be discarded.
+/// Runs only the handler of a [`candidate`], which is the step that [`KeyspaceMut::adopt_speculated`] replaces, and
+/// measures its usage. After an error, the keyspace must be discarded.
 pub fn run_within(
     limits: Usage,
     keyspace: &mut dyn KeyspaceMut,

@@ -7,10 +7,10 @@ pub mod acl;
 pub mod adoption;
 pub mod arg;
 pub mod attribution;
-pub mod bitmap;
+mod bitmap;
 pub mod blocking;
 pub mod bloom;
-pub mod cluster;
+mod cluster;
 pub mod derived_keys;
 mod dry_run;
 pub mod effects;
@@ -19,16 +19,16 @@ mod entry_budget;
 pub mod eviction;
 pub mod follow;
 pub mod generic;
-pub mod geo;
+mod geo;
 pub mod glob;
 pub mod hash;
-pub mod hyperloglog;
+mod hyperloglog;
 mod in_batch;
-pub mod introspection;
+mod introspection;
 pub mod json;
 pub mod key_spec;
 mod legacy;
-pub mod list;
+mod list;
 pub mod logged;
 pub mod long;
 pub mod meter;
@@ -42,24 +42,24 @@ mod pubsub;
 pub mod random;
 pub mod replicated;
 pub mod revision;
-pub mod scan;
+mod scan;
 pub mod scripting;
 pub mod selection;
 mod sentinel;
 pub mod server;
-pub mod set;
+mod set;
 pub mod slot;
 pub mod spec;
 mod store;
 pub mod stream;
-pub mod string;
+mod string;
 pub mod subscribers;
 pub mod syntax;
 pub mod text;
 pub mod vector;
 pub mod wall_clock;
 mod wrappers;
-pub mod zset;
+mod zset;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ptr;
@@ -94,7 +94,7 @@ pub struct Call<'a> {
 }
 
 /// All groups of the table.
-pub static GROUPS: &[&[Spec]] = &[
+pub(crate) static GROUPS: &[&[Spec]] = &[
     server::COMMANDS,
     cluster::COMMANDS,
     sentinel::COMMANDS,
@@ -331,7 +331,7 @@ impl ReadBudget {
 }
 
 /// Runs a nested command of a log entry in `database`. Read replies are charged to `room`.
-pub fn run_in_entry(
+pub(crate) fn run_in_entry(
     keyspace: &mut dyn KeyspaceMut,
     database: Option<u8>,
     args: &[&[u8]],

@@ -65,10 +65,10 @@ pub fn fresh_seed() -> u64 {
 
 /// The number of consecutive elements that a single pick chooses among. Always taking the first would favour elements
 /// that follow wide gaps in hash order.
-pub const WINDOW: u64 = 32;
+pub(crate) const WINDOW: u64 = 32;
 
 /// The maximum count of a pick with repeats. It bounds the reply, which the collection's size does not.
-pub const MAX_PICKS: u64 = 1 << 20;
+pub(crate) const MAX_PICKS: u64 = 1 << 20;
 
 /// A request for at least `1/WALK_RATIO` of a collection scans all of it, which is cheaper than that many seeks.
 const WALK_RATIO: u64 = 3;
@@ -85,7 +85,7 @@ pub type Visit<'v> = dyn FnMut(Point, &mut NameVisitor<'_>) -> Outcome<()> + 'v;
 
 /// Picks one element, or `None` if the collection is empty. The choice is uniform up to [`WINDOW`] elements, and nearly
 /// uniform beyond.
-pub fn pick_one(chance: &mut SeededRng, visit: &mut Visit<'_>) -> Outcome<Option<Bytes>> {
+pub(crate) fn pick_one(chance: &mut SeededRng, visit: &mut Visit<'_>) -> Outcome<Option<Bytes>> {
     let mut chance = chance.fork();
     let start = chance.point();
     let mut window = Window { chance, seen: 0, chosen: None };
@@ -123,7 +123,7 @@ pub(super) fn declare_picks(keyspace: &dyn Keyspace, len: u64, count: u64) -> Ou
 }
 
 /// Picks `count` different elements of a collection of `len`, in random order; all of them if it has fewer.
-pub fn pick_distinct(
+pub(crate) fn pick_distinct(
     chance: &mut SeededRng,
     len: u64,
     count: u64,
@@ -148,7 +148,7 @@ pub fn pick_distinct(
 }
 
 /// Picks `count` elements with replacement from a collection of `len`.
-pub fn pick_with_repeats(
+pub(crate) fn pick_with_repeats(
     chance: &mut SeededRng,
     len: u64,
     count: u64,

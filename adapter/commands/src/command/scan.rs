@@ -10,7 +10,6 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Order, Point};
-use adapter_api::version::FIRST;
 
 use crate::command::arg::{self, is, meta_of};
 use crate::command::{Call, glob, legacy, meter, text};
@@ -25,7 +24,7 @@ const INVALID_CURSOR: Stop = Stop::text("ERR invalid cursor");
 
 /// The arguments of a scan, from the cursor on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ScanArgs<'a> {
+pub(super) struct ScanArgs<'a> {
     /// Where the page starts; none if the cursor is past the last point, so that there is nothing to visit.
     pub from: Option<Point>,
     /// `MATCH`: the glob that names must match.
@@ -40,7 +39,7 @@ pub struct ScanArgs<'a> {
 
 /// Parses a scan's arguments; `args` starts at the cursor. `kind` is the type of the scanned key, or `None` for `SCAN`,
 /// which alone accepts `TYPE`. Only hashes accept `NOVALUES`.
-pub fn parse<'a>(args: &[&'a [u8]], kind: Option<Kind>) -> Outcome<ScanArgs<'a>> {
+pub(super) fn parse<'a>(args: &[&'a [u8]], kind: Option<Kind>) -> Outcome<ScanArgs<'a>> {
     let (cursor, options) = args.split_first().ok_or(text::SYNTAX)?;
     parse_options(parse_cursor(cursor)?, options, kind, (kind == Some(Kind::Hash)).then_some("novalues"))
 }
@@ -83,7 +82,7 @@ fn parse_options<'a>(
 
 /// Parses the arguments of a collection scan (`HSCAN key cursor …`), checking in Redis's order: cursor, existence of
 /// the key, type, options. Returns `None` for a missing key; the caller then replies with [`empty`].
-pub fn parse_for_key<'a>(
+pub(crate) fn parse_for_key<'a>(
     keyspace: &(impl Keyspace + ?Sized),
     call: &Call<'a>,
     kind: Kind,
@@ -138,7 +137,7 @@ fn cursor_after(Point(last): Point, version: u16) -> u64 {
 }
 
 /// The reply of a scan that found nothing and is at its end.
-pub fn empty() -> Reply {
+pub(super) fn empty() -> Reply {
     page(0, Vec::new())
 }
 
@@ -159,12 +158,12 @@ pub(super) fn is_whole(keyspace: &dyn Keyspace, key: &[u8], from: Point) -> Outc
 /// let Some(from) = args.from else { return Ok(scan::empty()) };
 /// let mut pager = Pager::new(&args);
 /// keyspace.set_visit(key, from, &mut |point, member| {
-///     pager.offer(point, member, |items| items.push(Reply::bulk(member)))
+///     pager.offer(keyspace, point, member, |items| items.push(Reply::bulk(member)))
 /// })?;
 /// Ok(pager.reply())
 /// ```
 #[derive(Debug)]
-pub struct Pager<'a> {
+pub(super) struct Pager<'a> {
     pattern: Option<&'a [u8]>,
     count: usize,
     looked_at: usize,
@@ -175,61 +174,42 @@ pub struct Pager<'a> {
 
 impl<'a> Pager<'a> {
     /// An empty page for these arguments.
-    pub fn new(args: &ScanArgs<'a>) -> Self {
+    pub(super) fn new(args: &ScanArgs<'a>) -> Self {
         let pattern = args.pattern.filter(|pattern| *pattern != b"*");
         Self { pattern, count: args.count, looked_at: 0, last: None, cursor: 0, items: Vec::new() }
     }
 
     /// Offers the next element. If its name matches the pattern, `add` appends its replies to the page, or skips it
     /// (for the `TYPE` filter). Breaks if the page was already full.
-    pub fn offer(&mut self, point: Point, name: &[u8], add: impl FnOnce(&mut Vec<Reply>)) -> Flow {
-        self.offer_if(point, || FIRST, |pattern| glob::matches(pattern, name), add)
-    }
-
-    /// Like [`Self::offer`], and charges the match to the running command.
-    pub(super) fn offer_metered(
+    pub(super) fn offer(
         &mut self,
         keyspace: &dyn Keyspace,
         point: Point,
         name: &[u8],
         add: impl FnOnce(&mut Vec<Reply>),
     ) -> Flow {
+        let last = self.last.filter(|_| self.looked_at >= self.count);
+        let cursor = last.map(|last| cursor_after(last, keyspace.cluster_version()));
         let before = self.items.len();
-        let flow = self.offer_if(
-            point,
-            || keyspace.cluster_version(),
-            |pattern| glob::matches_metered(keyspace, pattern, name),
-            add,
-        );
+        let flow = if let Some(cursor) = cursor.filter(|cursor| *cursor <= point.0) {
+            self.cursor = cursor;
+            Flow::Break(())
+        } else {
+            self.last = Some(point);
+            self.looked_at += 1;
+            if self.pattern.is_none_or(|pattern| glob::matches_metered(keyspace, pattern, name)) {
+                add(&mut self.items);
+            }
+            Flow::Continue(())
+        };
         if self.items.len() == before {
             meter::release(keyspace, name.len());
         }
         flow
     }
 
-    fn offer_if(
-        &mut self,
-        point: Point,
-        version: impl FnOnce() -> u16,
-        matches: impl FnOnce(&[u8]) -> bool,
-        add: impl FnOnce(&mut Vec<Reply>),
-    ) -> Flow {
-        let cursor =
-            self.last.filter(|_| self.looked_at >= self.count).map(|last| cursor_after(last, version()));
-        if let Some(cursor) = cursor.filter(|cursor| *cursor <= point.0) {
-            self.cursor = cursor;
-            return Flow::Break(());
-        }
-        self.last = Some(point);
-        self.looked_at += 1;
-        if self.pattern.is_none_or(matches) {
-            add(&mut self.items);
-        }
-        Flow::Continue(())
-    }
-
     /// The reply: the next cursor and the page.
-    pub fn reply(self) -> Reply {
+    pub(super) fn reply(self) -> Reply {
         page(self.cursor, self.items)
     }
 }
@@ -239,6 +219,7 @@ impl<'a> Pager<'a> {
 mod tests {
     use super::*;
     use adapter_api::version::WITH_LUA_CURSORS;
+    use adapter_memory::MemoryKeyspace;
 
     fn args(text: &str) -> Vec<&[u8]> {
         text.split(' ').map(str::as_bytes).collect()
@@ -296,13 +277,14 @@ mod tests {
 
     /// Pages through elements that are (point, name), as a client does.
     fn pages(elements: &[(u64, &str)], count: usize) -> Vec<Vec<String>> {
-        let (mut cursor, mut all) = (0, Vec::new());
+        let (keyspace, mut cursor, mut all) = (MemoryKeyspace::new(0), 0, Vec::new());
         loop {
             let parsed = scan_args(cursor, None, count);
             let mut pager = Pager::new(&parsed);
             for (point, name) in elements.iter().filter(|(point, _)| *point >= cursor) {
-                let step = pager
-                    .offer(Point(*point), name.as_bytes(), |items| items.push(Reply::bulk(name.as_bytes())));
+                let step = pager.offer(&keyspace, Point(*point), name.as_bytes(), |items| {
+                    items.push(Reply::bulk(name.as_bytes()))
+                });
                 if step.is_break() {
                     break;
                 }
@@ -330,10 +312,10 @@ mod tests {
     #[test]
     fn unmatched_elements_count_towards_the_page_size() {
         let parsed = parse(&[b"0", b"match", b"x*", b"count", b"2"], None).unwrap();
-        let mut pager = Pager::new(&parsed);
-        assert!(pager.offer(Point(1), b"a", |_| panic!("does not match")).is_continue());
-        assert!(pager.offer(Point(2), b"xb", |items| items.push(Reply::Null)).is_continue());
-        assert!(pager.offer(Point(3), b"xc", |_| panic!("page is full")).is_break());
+        let (keyspace, mut pager) = (MemoryKeyspace::new(0), Pager::new(&parsed));
+        assert!(pager.offer(&keyspace, Point(1), b"a", |_| panic!("does not match")).is_continue());
+        assert!(pager.offer(&keyspace, Point(2), b"xb", |items| items.push(Reply::Null)).is_continue());
+        assert!(pager.offer(&keyspace, Point(3), b"xc", |_| panic!("page is full")).is_break());
         let expected = Reply::Array(vec![Reply::bulk(b"3"), Reply::Array(vec![Reply::Null])]);
         assert_eq!(pager.reply(), expected);
     }

@@ -21,7 +21,7 @@ const MANAGE: Flags = INSPECT.or(Flags::ADMIN).or(Flags::DANGEROUS);
 const TABLE: Flags = Flags::LOADING.or(Flags::STALE);
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     // Connection.
     connection("auth", -2, SESSION.or(Flags::NO_AUTH), "1.0.0", "Authenticates the connection.")
         .costs("O(N) where N is the number of passwords defined for the user")

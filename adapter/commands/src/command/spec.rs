@@ -102,7 +102,7 @@ impl Flags {
     /// May take long, so a read with this flag is never inlined into the log entry of the surrounding writes.
     pub const SLOW: Self = Self(1 << 12);
     /// ACL category `@dangerous`.
-    pub const DANGEROUS: Self = Self(1 << 13);
+    pub(crate) const DANGEROUS: Self = Self(1 << 13);
     /// Needs a read view of the storage, and cannot be part of a log entry.
     pub const VIEW_ONLY: Self = Self(1 << 14);
     /// May block the client, except in transactions and scripts.
@@ -168,9 +168,9 @@ pub enum Keys {
 
 impl Keys {
     /// One key, the first argument.
-    pub const ONE: Self = Self::Range { first: 1, last: 1, step: 1 };
+    pub(crate) const ONE: Self = Self::Range { first: 1, last: 1, step: 1 };
     /// Two keys, the first and the second argument.
-    pub const TWO: Self = Self::Range { first: 1, last: 2, step: 1 };
+    pub(crate) const TWO: Self = Self::Range { first: 1, last: 2, step: 1 };
     /// All arguments.
     pub const ALL: Self = Self::Range { first: 1, last: -1, step: 1 };
 }
@@ -258,7 +258,7 @@ impl Group {
     }
 
     /// The ACL category of its commands; empty if it has none.
-    pub const fn category(self) -> &'static str {
+    pub(crate) const fn category(self) -> &'static str {
         match self {
             Self::Bitmap => "@bitmap",
             Self::Connection => "@connection",
@@ -280,7 +280,7 @@ impl Group {
     }
 
     /// The keyspace notification class of the group's commands.
-    pub const fn class(self) -> Class {
+    pub(crate) const fn class(self) -> Class {
         match self {
             Self::Bitmap | Self::HyperLogLog | Self::String => Class::String,
             Self::Hash => Class::Hash,
@@ -426,13 +426,13 @@ impl Spec {
     }
 
     /// Marks the command as a system command, not intended for applications.
-    pub const fn for_servers(mut self) -> Self {
+    pub(crate) const fn for_servers(mut self) -> Self {
         self.is_for_servers = true;
         self
     }
 
     /// Sets space-separated ACL categories that replace the category of the group.
-    pub const fn in_categories(mut self, categories: &'static str) -> Self {
+    pub(crate) const fn in_categories(mut self, categories: &'static str) -> Self {
         self.own_categories = Some(categories);
         self
     }
@@ -464,7 +464,7 @@ impl Spec {
     }
 
     /// Sets the cluster version that introduced the command.
-    pub const fn brought_by(mut self, version: u16) -> Self {
+    pub(crate) const fn brought_by(mut self, version: u16) -> Self {
         self.version = version;
         self
     }

@@ -66,7 +66,7 @@ const fn write(
 }
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     read("get", 2, get_set::get)
         .with(READ_FAST, "1.0.0", "O(1)", "Returns the string value of a key.")
         .syntax("key"),

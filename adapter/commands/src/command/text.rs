@@ -15,17 +15,18 @@ pub const NOT_FLOAT: Stop = Stop::text("ERR value is not a valid float");
 /// A key that must exist does not.
 pub const NO_SUCH_KEY: Stop = Stop::text("ERR no such key");
 /// An index past the end.
-pub const INDEX_OUT_OF_RANGE: Stop = Stop::text("ERR index out of range");
+pub(crate) const INDEX_OUT_OF_RANGE: Stop = Stop::text("ERR index out of range");
 /// A string would grow past 512 MiB.
-pub const STRING_TOO_LONG: Stop = Stop::text("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+pub(crate) const STRING_TOO_LONG: Stop =
+    Stop::text("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
 /// The result overflows a 64-bit integer.
-pub const OVERFLOW: Stop = Stop::text("ERR increment or decrement would overflow");
+pub(crate) const OVERFLOW: Stop = Stop::text("ERR increment or decrement would overflow");
 
 /// The data exceeds its size limit.
 pub const OUT_OF_MEMORY: Stop = Stop::text("OOM command not allowed when used memory > 'maxmemory'.");
 
 /// The result is not finite.
-pub const NAN_OR_INFINITY: Stop = Stop::text("ERR increment would produce NaN or Infinity");
+pub(crate) const NAN_OR_INFINITY: Stop = Stop::text("ERR increment would produce NaN or Infinity");
 
 /// How much of the arguments the error for an unknown command repeats, in bytes.
 const MAX_QUOTED_BYTES: usize = 128;

@@ -3,7 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 use bytes::Bytes;
-use script::{Aborted, CostModel, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script, StateKind};
+use script::{
+    Aborted, Api, CostModel, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script, StateKind,
+};
 
 use crate::support::{StubHost, eval};
 
@@ -181,7 +183,7 @@ fn an_abort_by_the_host_cannot_be_caught() {
 }
 
 fn load(code: &str) -> Result<script::Library, String> {
-    new().load(Bytes::copy_from_slice(code.as_bytes())).map_err(|failed| match failed {
+    new().load(Bytes::copy_from_slice(code.as_bytes()), Api::Current).map_err(|failed| match failed {
         Failed::Reply(Reply::Error(text)) => text.into_owned(),
         other => format!("{other:?}"),
     })

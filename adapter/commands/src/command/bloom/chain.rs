@@ -14,9 +14,9 @@ use siphasher::sip::SipHasher13;
 use crate::command::murmur;
 
 /// The limit on the bitmaps of one filter.
-pub const MAX_BYTES: u64 = 512 << 20;
+pub(crate) const MAX_BYTES: u64 = 512 << 20;
 /// The limit on its sub-filters.
-pub const MAX_LINKS: usize = 2048;
+pub(crate) const MAX_LINKS: usize = 2048;
 /// The smallest error rate needs 1,075.
 const MAX_HASHES: u32 = 1100;
 

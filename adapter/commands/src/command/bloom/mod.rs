@@ -8,7 +8,7 @@
 //! | [`mod@write`], [`read`] | the commands |
 //! | [`transfer`] | the commands that copy a filter |
 
-pub mod chain;
+pub(crate) mod chain;
 mod options;
 mod read;
 pub(in crate::command) mod records;
@@ -34,7 +34,7 @@ const MANY: &str = "O(N*K) for N items and K hash functions";
 const BYTES: &str = "O(N) where N is the number of bytes";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("bf.reserve", -4, G, write::reserve)
         .brought_by(VERSION)
         .with(ADDS, SINCE, "O(1)", "Creates an empty Bloom filter.")

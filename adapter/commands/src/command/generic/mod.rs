@@ -52,7 +52,7 @@ const SCAN_COST: &str = "O(1) for every call. O(N) for a complete iteration, inc
      return back to 0. N is the number of elements inside the collection.";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("del", -2, G, keys::del)
         .keys(Keys::ALL)
         .with(

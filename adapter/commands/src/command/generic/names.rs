@@ -29,7 +29,7 @@ pub(super) fn scan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
     keyspace.visit_keys(from, &mut |point, key, meta| {
-        pager.offer_metered(keyspace, point, key, |items| {
+        pager.offer(keyspace, point, key, |items| {
             let name = meta.kind.name().as_bytes();
             if args.kind_filter.is_none_or(|filter| filter.eq_ignore_ascii_case(name)) {
                 items.push(Reply::bulk(key));

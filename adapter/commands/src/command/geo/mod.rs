@@ -38,7 +38,7 @@ const RADIUS_COST: &str = "O(N+log(M)) where N is the number of elements inside 
     delimited by center and radius and M is the number of items inside the index.";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("geoadd", -5, G, places::geoadd)
         .brought_by(VERSION)
         .with(

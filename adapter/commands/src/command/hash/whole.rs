@@ -54,7 +54,7 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
     let mut offer = |point, field: &[u8], value: &[u8]| {
-        pager.offer_metered(keyspace, point, field, |items| {
+        pager.offer(keyspace, point, field, |items| {
             items.push(Reply::bulk(field));
             if !args.names_only {
                 items.push(Reply::bulk(value));

@@ -36,7 +36,7 @@ const G: Group = Group::HyperLogLog;
 const REGISTERS: usize = 1 << 14;
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("pfadd", -2, G, commands::pfadd)
         .tells("pfadd")
         .brought_by(VERSION)

@@ -29,7 +29,7 @@ mod write;
 
 pub use document::text;
 pub(crate) use document::{Text, stored_len};
-pub use table::COMMANDS;
+pub(super) use table::COMMANDS;
 
 use adapter_api::error::Stop;
 pub(crate) use adapter_api::version::WITH_JSON as VERSION;

@@ -42,7 +42,7 @@ fn writing(
 }
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::read("json.get", -2, G, |k, call| reading(k, call, read::get))
         .brought_by(VERSION)
         .with(SLOW, SINCE, COST, "Returns the values at one or more paths as JSON text.")

@@ -62,7 +62,7 @@ fn collect(
 }
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("lpush", -3, Group::List, push::lpush)
         .tells("lpush")
         .with(

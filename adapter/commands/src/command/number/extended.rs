@@ -26,7 +26,7 @@ impl Extended {
     }
 
     /// The same magnitude with the other sign.
-    pub fn negated(self) -> Self {
+    pub(crate) fn negated(self) -> Self {
         Self(-self.0)
     }
 

@@ -123,7 +123,7 @@ impl Worker {
         {
             self.loads += 1;
         }
-        match self.interpreter.load_with(source, newest) {
+        match self.interpreter.load(source, newest) {
             Err(Failed::OverLimit(Limit::Instructions)) => Err(LOAD_TIMEOUT),
             loaded => self.settle(loaded),
         }

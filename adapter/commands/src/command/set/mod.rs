@@ -22,7 +22,7 @@ mod tests;
 use crate::command::{Flags, Group, Keys, Spec};
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("sadd", -3, Group::Set, members::sadd)
         .tells("sadd")
         .with(

@@ -77,9 +77,8 @@ pub(super) fn sscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
         return Ok(scan::empty());
     };
     let mut pager = Pager::new(&args);
-    let mut offer = |point, member: &[u8]| {
-        pager.offer_metered(keyspace, point, member, |items| items.push(Reply::bulk(member)))
-    };
+    let mut offer =
+        |point, member: &[u8]| pager.offer(keyspace, point, member, |items| items.push(Reply::bulk(member)));
     if scan::is_whole(keyspace, call.key(), from)? {
         keyspace.set_visit_all(call.key(), &mut |member| offer(from, member))?;
     } else {

@@ -55,4 +55,4 @@ pub use id::Id;
 pub(super) use read::{ReadArgs, waits};
 pub(super) use records::Head;
 pub(super) use table::CLAIMABLE;
-pub use table::COMMANDS;
+pub(super) use table::COMMANDS;

@@ -22,7 +22,7 @@ const READ_GROUP_COST: &str = "For each stream mentioned: O(M) with M being the 
      XADD will pay the O(N) time in order to serve the N clients blocked on the stream getting new data.";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     super::restore::COMMAND,
     Spec::write("xack", -4, G, pending::xack)
         .brought_by(VERSION)

@@ -6,7 +6,7 @@ use super::{MAX_DIMENSION, Quantization};
 const LANES: usize = 32;
 
 /// The components of a blob of little-endian floats.
-pub fn components(blob: &[u8]) -> impl Iterator<Item = f32> {
+pub(crate) fn components(blob: &[u8]) -> impl Iterator<Item = f32> {
     blob.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes))
 }
 
@@ -27,13 +27,13 @@ pub fn is_valid(vector: &[f32]) -> bool {
 }
 
 /// The vector scaled to length 1.
-pub fn unit(vector: &[f32]) -> Vec<f32> {
+pub(crate) fn unit(vector: &[f32]) -> Vec<f32> {
     let norm = norm(vector);
     vector.iter().map(|component| component / norm).collect()
 }
 
 /// The dot product of a vector and a blob of the same dimension.
-pub fn dot(vector: &[f32], blob: &[u8]) -> f32 {
+pub(crate) fn dot(vector: &[f32], blob: &[u8]) -> f32 {
     let (ours, our_rest) = vector.as_chunks::<LANES>();
     let (theirs, their_rest) = blob.as_chunks::<4>().0.as_chunks::<LANES>();
     let mut sums = [0.0; LANES];
@@ -47,7 +47,7 @@ pub fn dot(vector: &[f32], blob: &[u8]) -> f32 {
 }
 
 /// An entry of the matrix of `REDUCE`, which is a scaled part of a Hadamard matrix, as in Redis.
-pub fn projection_entry(row: u32, column: u32, input_dimension: u32) -> f32 {
+pub(crate) fn projection_entry(row: u32, column: u32, input_dimension: u32) -> f32 {
     let scale = 1.0 / (input_dimension as f32).sqrt();
     if (row & column).count_ones().is_multiple_of(2) { scale } else { -scale }
 }

@@ -41,7 +41,7 @@ const ONE: &str = "O(D) where D is the dimension";
 const RETURNED: &str = "O(N) where N is the number of elements returned";
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("vadd", -5, G, write::vadd)
         .brought_by(VERSION)
         .with(Flags::DENYOOM, SINCE, ONE, "Adds an element to a vector set, or replaces its vector.")

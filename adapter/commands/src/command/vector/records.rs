@@ -122,7 +122,7 @@ impl<'a> Element<'a> {
     }
 
     /// About how many bytes its two records take.
-    pub fn stored_len(&self) -> usize {
+    pub(crate) fn stored_len(&self) -> usize {
         2 * self.name.len() + self.blob.len() * 5 / 4 + self.attributes.len()
     }
 }

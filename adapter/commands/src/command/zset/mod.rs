@@ -30,7 +30,7 @@ mod walk;
 pub(super) use add::zadd;
 pub(super) use pop::{parse_end, pop_first_present, zmpop};
 pub(super) use read::page_in_hash_order;
-pub use table::COMMANDS;
+pub(super) use table::COMMANDS;
 
 use std::cmp::Ordering;
 

@@ -75,7 +75,7 @@ pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
                 if !is_small {
                     return Flow::Break(());
                 }
-                pager.offer_metered(keyspace, Point(0), member, |items| {
+                pager.offer(keyspace, Point(0), member, |items| {
                     add_scored(items, member, score, args.names_only)
                 })
             },
@@ -105,8 +105,7 @@ pub(in crate::command) fn page_in_hash_order(
     };
     let mut pager = Pager::new(args);
     keyspace.zset_visit(key, from, &mut |point, member, score| {
-        pager
-            .offer_metered(keyspace, point, member, |items| add_scored(items, member, score, args.names_only))
+        pager.offer(keyspace, point, member, |items| add_scored(items, member, score, args.names_only))
     })?;
     Ok(pager.reply())
 }

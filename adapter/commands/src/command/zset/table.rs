@@ -4,7 +4,7 @@ use super::{add, algebra, pop, range, rank, read, remove};
 use crate::command::{Flags, Group, Keys, Spec};
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("zadd", -4, Group::SortedSet, add::zadd)
         .with(
             Flags::DENYOOM.or(Flags::FAST),

@@ -39,7 +39,7 @@ const WINDOW: usize = 1 << 13;
 
 /// Decompresses input that arrives in chunks.
 #[derive(Debug, Default)]
-pub struct Decompressor {
+pub(super) struct Decompressor {
     /// An incomplete instruction left over from the previous chunk.
     input: Vec<u8>,
     /// The end of the output so far.
@@ -48,7 +48,7 @@ pub struct Decompressor {
 
 impl Decompressor {
     /// Decompresses a chunk and appends it to `output`. Returns `None` if it is corrupt.
-    pub fn push(&mut self, chunk: &[u8], output: &mut Vec<u8>) -> Option<()> {
+    pub(super) fn push(&mut self, chunk: &[u8], output: &mut Vec<u8>) -> Option<()> {
         self.input.extend_from_slice(chunk);
         let (mut rest, known) = (&self.input[..], self.window.len());
         while let Some((&control, tail)) = rest.split_first() {
@@ -72,7 +72,7 @@ impl Decompressor {
     }
 
     /// Whether the input so far ends with a whole instruction.
-    pub fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.input.is_empty()
     }
 }

@@ -18,7 +18,7 @@ pub mod json;
 mod json_tree;
 pub(super) mod listpack;
 pub mod long_string;
-pub mod lzf;
+mod lzf;
 pub mod module;
 mod packed;
 pub mod reader;

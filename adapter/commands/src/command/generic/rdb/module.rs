@@ -55,7 +55,7 @@ impl ModuleType {
 }
 
 /// The bytes of a [JSON](ModuleType::is_json) value in encoding 2 or later.
-pub fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
+pub(crate) fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
     if source.count()? != STRING {
         return Err(BAD_FORMAT);
     }
