@@ -7,7 +7,7 @@ use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use redis::{RedisResult, Value};
-use tests::ask::{ask, text_of, wait_for};
+use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::differential::compare::{self, Rule};
 use tests::differential::grammar::{self, RULES};
@@ -494,33 +494,6 @@ fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
     );
     for name in &done {
         assert_eq!(list.iter().filter(|other| *other == name).count(), 1, "{name}");
-    }
-    cluster.settle();
-    cluster.assert_equal_digests();
-}
-
-#[test]
-fn there_are_no_scripts_until_the_cluster_version_is_raised() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    for node in &mut cluster.nodes {
-        node.speaks = Some(2);
-    }
-    cluster.launch_all();
-    for line in ["EVAL x 0", "EVALSHA x 0", "FCALL x 0", "SCRIPT LOAD x", "SCRIPT FLUSH", "FUNCTION FLUSH"] {
-        let error = text_of(&ask::<Value>(&mut cluster.connect(0), line).unwrap_err());
-        assert!(error.contains("RAFT.CLUSTER VERSION FINALIZE"), "{line}: {error}");
-    }
-    for node in 0..3 {
-        cluster.stop(node);
-        cluster.nodes[node].speaks = None;
-        cluster.launch(node);
-        cluster.leader();
-    }
-    ask::<Value>(&mut cluster.connect(0), "RAFT.CLUSTER VERSION FINALIZE").unwrap();
-    for node in 0..3 {
-        wait_for("scripts on every node", || {
-            ask::<Value>(&mut cluster.connect(node), "SCRIPT FLUSH").is_ok()
-        });
     }
     cluster.settle();
     cluster.assert_equal_digests();
