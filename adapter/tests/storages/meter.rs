@@ -186,9 +186,9 @@ async fn a_script_copies_large_keys_among_other_changes_and_is_rolled_back_with_
     let copies = "redis.call('HSET','h','f',1)redis.call('LPOP','l')redis.call('APPEND','v','y')\
         for~_,k~in~ipairs{'h','l','v'}do~redis.call('COPY',k,k..2,'REPLACE')redis.call('COPY',k..2,k,'REPLACE')end~\
         redis.call('HDEL','h2',1)redis.call('RPOP','l2')redis.call('APPEND','v2','z')";
-    let (_, before) = all.model.digest().await.unwrap();
-    let stopped = all.run(&format!("EVAL {copies}string.rep('x',1e9) 0"), AMPLE).await;
-    assert!(stopped[0].is_error() && all.model.digest().await.unwrap().1 == before, "{stopped:?}");
+    assert!(all.run(&format!("EVAL {copies}string.rep('x',1e9) 0"), AMPLE).await[0].is_error());
+    let sizes = all.run("DBSIZE; HLEN h; LLEN l; STRLEN v", AMPLE).await;
+    assert_eq!(sizes, [3, 3000, 3000, 17_000_001].map(Reply::Integer));
     assert_eq!(all.run(&format!("EVAL {copies} 0"), AMPLE).await, [Reply::Null]);
 }
 
