@@ -40,7 +40,7 @@ const LAST: u8 = 3;
 const RAISE: u8 = 4;
 const WRAPPED: u8 = 5;
 /// Bytes of a batch before its first command.
-pub const HEADER: usize = 1 + 8 + 8 + 4;
+pub(crate) const HEADER: usize = 1 + 8 + 8 + 4;
 /// Bytes of an upload chunk before its payload.
 const PIECE_HEADER: usize = HEADER + 8 + 8;
 /// The size of an upload's final entry.
@@ -422,10 +422,6 @@ fn read_u32(rest: &mut &[u8]) -> Result<u32, StorageError> {
 fn malformed(reason: &str) -> StorageError {
     StorageError::Malformed { what: "batch", reason: reason.to_owned() }
 }
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use self::BatchKind as Form;
 
 #[cfg(test)]
 mod tests {

@@ -15,14 +15,12 @@ mod field;
 mod integer;
 mod op;
 
-pub(super) use op::is_recent_operation;
-
 use crate::command::{Flags, Group, Keys, Spec};
 
 const WRITE: Flags = Flags::DENYOOM;
 
 /// The commands of this group.
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("setbit", 4, Group::Bitmap, bit::setbit)
         .tells("setbit")
         .with(

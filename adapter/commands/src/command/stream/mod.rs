@@ -49,10 +49,10 @@ mod tests;
 #[cfg(test)]
 mod thresholds;
 
-pub(super) use add::{has_recent_options, is_unapplied_duplicate};
+pub(super) use add::is_unapplied_duplicate;
 pub(super) use copy::copy;
 pub use id::Id;
 pub(super) use read::{ReadArgs, waits};
 pub(super) use records::Head;
 pub(super) use table::CLAIMABLE;
-pub use table::COMMANDS;
+pub(super) use table::COMMANDS;

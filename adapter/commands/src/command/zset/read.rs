@@ -75,7 +75,7 @@ pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
                 if !is_small {
                     return Flow::Break(());
                 }
-                pager.offer_metered(keyspace, Point(0), member, |items| {
+                pager.offer(keyspace, Point(0), member, |items| {
                     add_scored(items, member, score, args.names_only)
                 })
             },
@@ -95,22 +95,17 @@ fn add_scored(items: &mut Vec<Reply>, member: &[u8], score: f64, names_only: boo
     }
 }
 
-/// `ZSCAN` in hash order even for small sets, as scripts see it before cluster version 4.
-pub(in crate::command) fn zscan_in_hash_order(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    match scan::parse_for_key(keyspace, call, Kind::SortedSet)? {
-        Some(args) => page_in_hash_order(keyspace, call.key(), &args),
-        None => Ok(scan::empty()),
-    }
-}
-
-fn page_in_hash_order(keyspace: &dyn Keyspace, key: &[u8], args: &ScanArgs<'_>) -> Outcome<Reply> {
+pub(in crate::command) fn page_in_hash_order(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    args: &ScanArgs<'_>,
+) -> Outcome<Reply> {
     let Some(from) = args.from else {
         return Ok(scan::empty());
     };
     let mut pager = Pager::new(args);
     keyspace.zset_visit(key, from, &mut |point, member, score| {
-        pager
-            .offer_metered(keyspace, point, member, |items| add_scored(items, member, score, args.names_only))
+        pager.offer(keyspace, point, member, |items| add_scored(items, member, score, args.names_only))
     })?;
     Ok(pager.reply())
 }
