@@ -3,4 +3,6 @@
 mod backends;
 pub mod embedded;
 pub mod kiwi;
+mod legacy;
+mod planner;
 pub mod rocksdb_failure;

@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
-pub use adapter_api::blocking;
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
@@ -17,9 +16,8 @@ use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::{Digest, DigestBuilder};
 use adapter_api::{
     Adapter, Applied, EngineStats, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
-    Speculating, failpoint,
+    Speculating, blocking, failpoint,
 };
-use adapter_commands::command::named_data::Part;
 use adapter_commands::command::{self, scripting};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -46,12 +44,13 @@ use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, complete, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
-use crate::embedded::recount::Recounter;
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, begin_scan, scan_content};
 use crate::embedded::speculation::{self, Speculator};
 use crate::embedded::sweep::{SweepStatus, Sweeper, sweep_some};
 use crate::embedded::upkeep::{Host, Upkeep};
 use crate::embedded::writer::Writer;
+use crate::legacy::recount::Recounter;
+use crate::planner::{Part, likely_key};
 
 /// Larger runs, by commands or by bytes, move off the async worker thread.
 const SMALL_RUN_COMMANDS: u64 = 2048;
@@ -308,12 +307,6 @@ impl EmbeddedAdapter {
         self.store.load_full()
     }
 
-    /// The store, for direct changes.
-    #[cfg(test)]
-    pub(crate) fn store_for_tests(&self) -> Arc<Store> {
-        self.store.load_full()
-    }
-
     fn lock_writer(&self) -> MutexGuard<'_, Writer> {
         locks::lock(&self.writer)
     }
@@ -323,13 +316,6 @@ impl Drop for EmbeddedAdapter {
     fn drop(&mut self) {
         self.store.load().cancel_compaction();
     }
-}
-
-/// The argument that is usually a command's first key. A wrong guess is harmless.
-fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
-    let called = scripting::called(args);
-    // A script and the number of its keys precede them.
-    called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
 }
 
 /// Runs `work` inline for a short run, which is cheaper than moving off the async worker thread.

@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 
 /// Dropping this sets the stop flag and joins the thread.
 #[derive(Default)]
-pub(super) struct Background {
+pub(crate) struct Background {
     thread: Mutex<Option<JoinHandle<()>>>,
     is_stopping: Arc<AtomicBool>,
 }
@@ -15,7 +15,7 @@ pub(super) struct Background {
 impl Background {
     /// Runs `work` on a new thread. Any previous work must have finished. `work` must poll the stop flag that it
     /// receives.
-    pub(super) fn run(&self, name: &str, work: impl FnOnce(&AtomicBool) + Send + 'static) -> io::Result<()> {
+    pub(crate) fn run(&self, name: &str, work: impl FnOnce(&AtomicBool) + Send + 'static) -> io::Result<()> {
         let is_stopping = Arc::clone(&self.is_stopping);
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || work(&is_stopping))?;
         *self.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);

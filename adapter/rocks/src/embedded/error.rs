@@ -1,6 +1,6 @@
 //! Errors of the embedded storage.
 
-pub use adapter_api::OpenError;
+pub(crate) use adapter_api::OpenError;
 pub(crate) use adapter_api::error::storage_error;
 use adapter_api::error::{Outcome, StorageError};
 

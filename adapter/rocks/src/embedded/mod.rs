@@ -29,17 +29,16 @@
 //! range tombstone over its version. The entries of a small one are deleted one by one: see [`db::tombstones`].
 
 pub(crate) mod adapter;
-mod background;
+pub(crate) mod background;
 mod checkpoint;
 pub(crate) mod cold;
 mod data_dir;
 pub(crate) mod db;
-mod error;
+pub(crate) mod error;
 pub(crate) mod keyspace;
 pub(crate) mod offload;
 pub(crate) mod reads;
 mod reclaim;
-mod recount;
 pub(crate) mod snapshot;
 mod speculation;
 pub(crate) mod staging;
@@ -50,7 +49,5 @@ mod writer;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use adapter::{EmbeddedAdapter, blocking};
+pub use adapter::EmbeddedAdapter;
 pub use checkpoint::open_checkpoint;
-pub use error::OpenError;
-pub(crate) use error::storage_error;

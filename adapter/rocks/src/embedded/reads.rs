@@ -11,11 +11,11 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::embedded::adapter::blocking;
 use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::remote::RemoteValues;
+use adapter_api::blocking;
 
 /// Up to this many commands are first tried with commits pinned, instead of on a snapshot.
 const MAX_PINNED_READS: usize = 64;

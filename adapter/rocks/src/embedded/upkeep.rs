@@ -38,7 +38,7 @@ const MAX_POSTPONED_PAUSE: Duration = Duration::from_secs(20);
 const BYTES_PER_DELETE: u64 = 1024;
 
 /// The adapter operations that background threads need.
-pub(super) trait Host: Send + 'static {
+pub(crate) trait Host: Send + 'static {
     /// The current generation.
     fn store(&self) -> Arc<Store>;
     /// Runs `work` while no run is applied.

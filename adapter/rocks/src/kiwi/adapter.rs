@@ -19,8 +19,8 @@ use adapter_api::keyspace::DatabaseKey;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
-    Adapter, Applied, ClusterAccess, Detached, EngineStats, Fact, Health, ImportSource, Position, ReadCall,
-    ReadOutcome, Reply, Run, Snapshot, Speculating,
+    Adapter, Applied, ClusterAccess, Detached, EngineStats, Fact, Health, ImportSource, OpenError, Position,
+    ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, blocking,
 };
 use adapter_commands::command::adoption::LOADING;
 use adapter_commands::command::scripting;
@@ -34,25 +34,24 @@ use tokio::task::AbortHandle;
 use self::misses::{Miss, MissCounter};
 use super::client::{Client, Target};
 use super::connection_state::{ConnectionState, LossReport, missing_value_message};
-use super::discovery::Discovery;
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
 use super::list_locks::ListLocks;
 use super::progress::CountingReader;
+use super::read_ahead::{DryRuns, named, warm_up};
 use super::read_context::ReadContext;
 use super::snapshot_gate::SnapshotGate;
 use super::snapshot_values::SnapshotValues;
 use super::value_cache::ValueCache;
 use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
-use super::{prefetch, read_ahead, warm_up};
-use crate::embedded::adapter::{applying, blocking};
+use crate::embedded::EmbeddedAdapter;
+use crate::embedded::adapter::applying;
 use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::prune;
 use crate::embedded::offload::remote::{RemoteValue, RemoteValues};
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, run_read, run_reads};
-use crate::embedded::{EmbeddedAdapter, OpenError};
 
 /// Delay before a run retries values that could not be fetched.
 const RETRY: Duration = Duration::from_millis(50);
@@ -87,7 +86,7 @@ pub struct KiwiAdapter {
     /// How often a run has had to wait for values.
     apply_fetches: AtomicU64,
     import: KiwiImport,
-    discovery: Arc<Discovery>,
+    dry_runs: Arc<DryRuns>,
     warm_up: AbortHandle,
 }
 
@@ -138,7 +137,7 @@ impl KiwiAdapter {
         let worker_thread = std::thread::Builder::new().name("kiwi".to_owned()).spawn(move || worker.run());
         let worker_thread = worker_thread.map_err(StorageError::engine("start a thread"))?;
         Ok(Self {
-            discovery: Discovery::new(fetcher.clone()),
+            dry_runs: DryRuns::new(fetcher.clone()),
             warm_up: tokio::spawn(warm_up::run(fetcher.unhurried())).abort_handle(),
             index,
             cache,
@@ -168,12 +167,6 @@ impl KiwiAdapter {
             && !store.has_dirty()
             && is_idle()
             && matches!(store.worker_state(), Ok(WorkerState { refill: None, .. }))
-    }
-
-    /// The name in release a43e7de.
-    #[doc(hidden)]
-    pub fn is_carried_over(&self) -> bool {
-        self.is_caught_up()
     }
 
     /// Fetches what an attempt was missing, and has the worker repair a value that stays missing. Returns that value if
@@ -357,7 +350,7 @@ impl Adapter for KiwiAdapter {
             self.apply_fetches.fetch_add(1, Ordering::Relaxed);
             rounds += 1;
             let named = if rounds == 2 && run.names(scripting::SCRIPT) {
-                blocking(|| read_ahead::named_in(&self.index.store(), &run.batches))?
+                blocking(|| named::first_values(&self.index.store(), &run.batches))?
             } else {
                 Vec::new()
             };
@@ -389,11 +382,11 @@ impl Adapter for KiwiAdapter {
     }
 
     fn is_long(&self, commands: &CommandBuffer) -> bool {
-        !prefetch::large_sources(&self.index.store(), commands.commands()).is_empty()
+        !named::large_sources(&self.index.store(), commands.commands()).is_empty()
     }
 
     async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
-        let sources = prefetch::large_sources(&self.index.store(), upload.commands());
+        let sources = named::large_sources(&self.index.store(), upload.commands());
         if sources.is_empty() {
             return Ok(None);
         }
@@ -406,7 +399,7 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn prefetch(&self, commands: &CommandBuffer, now_ms: u64) -> Option<Speculating> {
-        self.discovery.start(commands, now_ms).await
+        self.dry_runs.start(commands, now_ms).await
     }
 
     fn join(&self, cluster: Arc<dyn ClusterAccess>) {

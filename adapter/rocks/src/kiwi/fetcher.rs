@@ -7,8 +7,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter_api::RESERVED;
 use adapter_api::error::StorageError;
+use adapter_api::{RESERVED, blocking};
 use bytes::Bytes;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
@@ -21,11 +21,11 @@ use super::queries::{queries, sort_key, split_reply};
 use super::read_ahead::ClientSeries;
 use super::value_cache::ValueCache;
 use super::write_behind::resolve_pending_op;
+use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::placement::{ListOp, Placement};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
-use crate::embedded::{EmbeddedAdapter, blocking};
 
 /// Kiwi waits 10 ms to batch requests, unless it has this many: then it starts at once.
 const KIWI_BATCH: usize = 100;
@@ -48,7 +48,7 @@ pub(super) type Found = (RemoteValue, Option<Bytes>);
 
 /// Why values could not be fetched.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum FetchError {
+pub(crate) enum FetchError {
     /// There is no connection to Kiwi.
     #[error("the storage is not connected: {0}")]
     NotConnected(String),
@@ -76,7 +76,7 @@ struct FetchRequest {
 
 /// Fetches values. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Fetcher {
+pub(crate) struct Fetcher {
     requests: mpsc::UnboundedSender<FetchRequest>,
     /// Whether a client waits for these fetches. Others are not padded, and do not take a round from the clients.
     is_urgent: bool,
@@ -220,7 +220,7 @@ impl Fetcher {
     }
 
     /// Brings values back into the store. Returns one that was not found, if any.
-    pub(super) async fn restore(&self, needs: Vec<RemoteValue>) -> Result<Option<RemoteValue>, FetchError> {
+    pub(crate) async fn restore(&self, needs: Vec<RemoteValue>) -> Result<Option<RemoteValue>, FetchError> {
         let (mut values, mut missing) = (Vec::new(), None);
         for (need, value) in self.fetch_uncached(needs).await? {
             match value {

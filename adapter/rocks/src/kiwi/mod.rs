@@ -12,9 +12,7 @@
 //! | [`adapter`] | the adapter: applying and reading over the index, fetching missing values |
 //! | [`read_context`], [`value_cache`] | the remote values available to a command, and the cache behind them |
 //! | [`fetcher`], [`queries`] | batched fetching |
-//! | [`read_ahead`], [`key_series`], [`warm_up`] | fetching values that are likely to be needed |
-//! | [`discovery`] | dry runs that fetch the values of a write before it is proposed |
-//! | [`prefetch`] | large keys that are fetched before a command moves or copies them |
+//! | [`read_ahead`] | fetching values that are likely to be needed |
 //! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |
 //! | [`snapshot_gate`], [`snapshot_values`] | snapshots: the scans in progress, and their values |
@@ -29,15 +27,12 @@ mod adapter;
 mod client;
 mod compatibility;
 mod connection_state;
-mod discovery;
 mod fetcher;
 mod import;
 mod instances;
-mod key_series;
 mod lineage;
 mod list_locks;
 mod ownership;
-mod prefetch;
 mod progress;
 mod queries;
 mod read_ahead;
@@ -45,15 +40,7 @@ mod read_context;
 mod snapshot_gate;
 mod snapshot_values;
 mod value_cache;
-mod warm_up;
 mod write_behind;
 
 pub use adapter::KiwiAdapter;
-
-/// The name of an import source in release a43e7de.
-#[doc(hidden)]
-pub type LoneData = Box<dyn adapter_api::ImportSource>;
-
-// Paths of earlier releases.
-#[doc(hidden)]
-pub use adapter_api::ImportError as LoneError;
+pub(crate) use fetcher::Fetcher;

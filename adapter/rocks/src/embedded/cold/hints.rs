@@ -1,10 +1,9 @@
-//! The loads that follow from the arguments of commands: first the records, and then the rows that they lead to.
+//! The loads for what the [planner] names: first the records, and then the rows that they lead to.
 
 use std::collections::HashSet;
 
 use adapter_api::Batch;
 use adapter_api::keyspace::{End, Kind};
-use adapter_commands::command::named_data::{self, Part};
 
 use super::readers::Readers;
 use super::{Load, STOP};
@@ -14,6 +13,7 @@ use crate::embedded::db::schema::{
 };
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::MAX_POINT_DELETES;
+use crate::planner::{self, Call, Part};
 
 /// The limit on the memory of one list of hints.
 const MAX_BYTES: usize = 16 << 20;
@@ -27,16 +27,12 @@ pub(crate) struct Hints {
 
 impl Hints {
     /// Adds what a call names, as far as there is room.
-    pub(crate) fn add_call(&mut self, store: &Store, database: u8, args: &[&[u8]]) {
-        named_data::visit(database, args, &mut |database, key, part| self.add(store, database, key, part));
+    pub(super) fn add_call(&mut self, store: &Store, call: &Call<'_, '_>) {
+        call.parts(&mut |database, key, part| self.add(store, database, key, part));
     }
 
     pub(crate) fn add_batch(&mut self, store: &Store, batch: &Batch) {
-        let (mut commands, mut args) = (batch.commands(), Vec::new());
-        // A malformed command is reported when it is applied.
-        while let Ok(true) = commands.next_into(&mut args) {
-            self.add_call(store, commands.database().unwrap_or(0), &args);
-        }
+        planner::visit_calls(batch.commands(), |call, _| self.add_call(store, &call));
     }
 
     /// Returns `None` if there is no room.

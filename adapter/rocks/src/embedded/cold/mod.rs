@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`load`] | one piece of data to bring into the caches |
 //! | [`readers`], [`pool`] | the threads that run loads |
-//! | [`hints`] | the loads that follow from the arguments of commands |
+//! | [`hints`] | the loads for what the [planner](crate::planner) names |
 //! | [`retry`] | for reads, which stop at a miss and start again |
 //! | [`lookahead`] | for runs, which wait at a miss and load for later commands too |
 //! | [`walk`] | for walks over all content |

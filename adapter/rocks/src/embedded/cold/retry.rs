@@ -10,6 +10,7 @@ use super::readers::FOR_READS;
 use super::{Load, MissHandler, OnMiss};
 use crate::embedded::db::store::Store;
 use crate::embedded::reads::borrow_args;
+use crate::planner::Call;
 
 /// A read that has missed this often no longer starts again: its data may not fit into the caches.
 const MAX_ROUNDS: u32 = 8;
@@ -47,7 +48,9 @@ impl Misses {
     pub(crate) async fn load(&mut self, store: &Store, calls: &[(u8, &[Bytes])]) {
         let (missed, mut hints) = (self.loads.take(), Hints::default());
         if self.rounds == 0 {
-            calls.iter().for_each(|(database, args)| hints.add_call(store, *database, &borrow_args(args)));
+            for (database, args) in calls {
+                Call::of(*database, &borrow_args(args)).inspect(|call| hints.add_call(store, call));
+            }
         }
         self.rounds += 1;
         if hints.len() > 1 || missed.len() > 1 {

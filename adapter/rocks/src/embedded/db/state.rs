@@ -5,13 +5,10 @@ use bytes::Bytes;
 
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::schema::take_u64;
+use crate::legacy::state as legacy;
 
-/// The format version of everything stored. Unknown versions are refused.
-pub(crate) const FORMAT: u32 = 2;
-/// The format with a database table. Written only while several databases are in use.
-pub(crate) const FORMAT_OF_DATABASES: u32 = 3;
-/// The format with [extended records](crate::embedded::db::record), packed collections and trees. Written from cluster
-/// version 5 on.
+/// The format of everything stored, with [extended records](crate::embedded::db::record), packed collections and trees.
+/// Written from cluster version 5 on. Later formats are refused.
 pub(crate) const FORMAT_EXTENDED: u32 = 4;
 pub(crate) const STATE_KEY: &[u8] = b"state";
 /// The versions of content that is written ahead of its command ([`staging`](crate::embedded::staging)).
@@ -35,26 +32,17 @@ pub(crate) struct State {
 
 impl State {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let only = self.databases.only().filter(|_| !self.is_extended);
-        let format = match only {
-            Some(_) => FORMAT,
-            None if self.is_extended => FORMAT_EXTENDED,
-            None => FORMAT_OF_DATABASES,
-        };
+        let format = if self.is_extended { FORMAT_EXTENDED } else { legacy::format_for(&self.databases) };
         let mut out = format.to_be_bytes().to_vec();
         let Applied { position, now_ms } = &self.applied;
         for number in [position.index, *now_ms, self.next_version] {
             out.extend_from_slice(&number.to_be_bytes());
         }
-        match only {
-            Some((keys, deadlines)) => {
-                out.extend_from_slice(&keys.to_be_bytes());
-                out.extend_from_slice(&deadlines.to_be_bytes());
-            }
-            None => self.databases.encode(&mut out),
-        }
         if self.is_extended {
+            self.databases.encode(&mut out);
             out.extend_from_slice(&self.live_bytes.to_be_bytes());
+        } else {
+            legacy::encode_databases(&self.databases, &mut out);
         }
         out.extend_from_slice(&position.mark);
         out
@@ -66,12 +54,10 @@ impl State {
         let index = take_u64(&mut rest)?;
         let now_ms = take_u64(&mut rest)?;
         let next_version = take_u64(&mut rest)?;
-        let databases = match Self::format(bytes)? {
-            FORMAT => Databases::of_one(take_u64(&mut rest)?, take_u64(&mut rest)?),
-            _ => Databases::decode(&mut rest)?,
+        let (is_extended, databases, live_bytes) = match Self::format(bytes)? {
+            FORMAT_EXTENDED => (true, Databases::decode(&mut rest)?, take_u64(&mut rest)?),
+            older => (false, legacy::decode_databases(older, &mut rest)?, 0),
         };
-        let is_extended = Self::format(bytes)? == FORMAT_EXTENDED;
-        let live_bytes = if is_extended { take_u64(&mut rest)? } else { 0 };
         let position = Position { index, mark: Bytes::copy_from_slice(rest) };
         Some(Self { applied: Applied { position, now_ms }, next_version, databases, is_extended, live_bytes })
     }

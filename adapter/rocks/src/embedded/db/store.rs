@@ -30,12 +30,13 @@ use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::Layers;
 use crate::embedded::db::scan_cache::ScanCache;
 use crate::embedded::db::schema::{Family, KeyBuf, meta_key, take_u64, version_start};
-use crate::embedded::db::state::{FORMAT, FORMAT_EXTENDED, FORMAT_OF_DATABASES, STATE_KEY, State};
+use crate::embedded::db::state::{FORMAT_EXTENDED, STATE_KEY, State};
 use crate::embedded::db::tombstones::Tombstones;
 use crate::embedded::db::write_set::WriteSets;
 use crate::embedded::error::OpenError;
 use crate::embedded::offload::archive::Archive;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
+use crate::legacy::state::{FORMAT_OF_DATABASES, FORMAT_OF_ONE};
 
 /// An upper bound for the keys of every family, except keys that start with these bytes, which a client can construct.
 const END: [u8; 9] = [0xff; 9];
@@ -151,7 +152,7 @@ impl Store {
             store.db.get(STATE_KEY).map_err(|error| crate::rocksdb_failure::open_error(dir, &error))?;
         let stored = stored.ok_or_else(|| damaged("it has no state record"))?;
         match State::format(&stored) {
-            Some(FORMAT | FORMAT_OF_DATABASES | FORMAT_EXTENDED) => {}
+            Some(FORMAT_OF_ONE | FORMAT_OF_DATABASES | FORMAT_EXTENDED) => {}
             Some(found) => {
                 return Err(OpenError::Format { dir: dir.to_owned(), found, known: FORMAT_EXTENDED });
             }

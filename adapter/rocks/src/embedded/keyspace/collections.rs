@@ -4,21 +4,15 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Kind, ScoreStart};
 use bytes::Bytes;
 
-use crate::embedded::db::schema::{
-    Family, MIDDLE, Record, decode_score, meta_key, record_key, score_entry, split_record_key,
-};
-use crate::embedded::error::damaged;
+use crate::embedded::db::schema::{Family, MIDDLE, Record, decode_score, meta_key, record_key, score_entry};
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::packing::{PackLimit, Put};
-use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::tree::TreeMut;
 use crate::embedded::keyspace::txn::{MAX_POINT_DELETES, Txn};
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 
 /// The length of a stored score.
 const SCORE: u64 = size_of::<f64>() as u64;
-/// A slice of a conversion ends at this many bytes.
-const SLICE_BYTES: usize = 1 << 20;
 
 /// A member and its score.
 type Scored = (Bytes, f64);
@@ -166,11 +160,6 @@ impl<'s> Txn<'s> {
         Ok((bytes <= limit).then_some(kept))
     }
 
-    /// Whether an entry belongs among the rows, which all sort after the tree.
-    fn is_score_row(&self, set: &Collection, entry: &[u8], has_rows: bool) -> Outcome<bool> {
-        Ok(has_rows && self.last_ranked(set)?.is_none_or(|last| last.as_slice() < entry))
-    }
-
     fn index_score(&mut self, set: &mut Collection, entry: &[u8], has_rows: bool) -> Outcome<()> {
         if self.is_score_row(set, entry, has_rows)? {
             return self.source.insert(Family::Scores, record_key(set.version, entry), Vec::new());
@@ -185,7 +174,7 @@ impl<'s> Txn<'s> {
         self.tree(set).remove(entry)
     }
 
-    pub(super) fn tree<'t>(&'t mut self, set: &'t mut Collection) -> TreeMut<'t, 's> {
+    pub(crate) fn tree<'t>(&'t mut self, set: &'t mut Collection) -> TreeMut<'t, 's> {
         TreeMut { overlay: &mut self.source, version: set.version, record: &mut set.record }
     }
 
@@ -198,28 +187,7 @@ impl<'s> Txn<'s> {
         let old = set.record;
         self.pack_within(&mut set, PackLimit::WHOLE)?;
         if set.record.has_score_rows() {
-            let (mut slice, mut bytes) = (Vec::new(), 0);
-            let _ = self.source.scan(
-                Family::Scores,
-                &self.score_rows(&set)?,
-                Direction::Forward,
-                &mut |place, _| {
-                    slice.push(split_record_key(place)?.to_vec());
-                    bytes += place.len();
-                    Ok(if slice.len() < most && bytes < SLICE_BYTES {
-                        Flow::Continue(())
-                    } else {
-                        Flow::Break(())
-                    })
-                },
-            )?;
-            if slice.is_empty() {
-                return Err(damaged("the scores of a sorted set"));
-            }
-            for entry in slice {
-                self.source.delete(Family::Scores, record_key(set.version, &entry))?;
-                self.tree(&mut set).insert(&entry)?;
-            }
+            self.move_score_rows(&mut set, most)?;
         }
         let new = Record { is_extended: true, ..set.record };
         self.forget_last();
@@ -227,29 +195,5 @@ impl<'s> Txn<'s> {
         let body = set.packed.as_ref().map_or(NO_VALUE, |body| Value::Inline(body));
         self.source.put(Family::Meta, meta_key(key), new.encode(body))?;
         Ok(new.has_score_rows())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use adapter_api::keyspace::Keyspace;
-
-    use super::*;
-    use crate::embedded::tests::{around, new_store};
-
-    #[test]
-    fn a_conversion_slice_ends_at_its_member_or_byte_limit() {
-        let (_dir, store) = new_store();
-        let has_more = |count: u8, row_bytes: usize| {
-            let mut txn = Txn::begin(&store, None);
-            let member = |n| vec![n; row_bytes - record_key(0, &score_entry(0.0, b"")).len()];
-            assert!((0..count).all(|n| txn.put_score(b"k", &member(n), 0.0).is_ok()));
-            txn.source.extend_format();
-            let has_more = txn.convert(b"k", 200).unwrap();
-            assert!((0..count).all(|n| txn.zset_rank(b"k", 0.0, &member(n)).unwrap() == u64::from(n)));
-            has_more
-        };
-        assert_eq!(around(200).map(|count| has_more(count, 20)), [false, false, true]);
-        assert_eq!(around(SLICE_BYTES).map(|bytes| has_more(2, bytes)), [false, true, true]);
     }
 }

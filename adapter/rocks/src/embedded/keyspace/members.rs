@@ -27,9 +27,9 @@ pub(super) type MemberVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + '
 pub(super) type PointVisitor<'v> = dyn FnMut(Point, &[u8], &[u8]) -> Outcome<Flow> + 'v;
 
 /// A hash, a set or a sorted set.
-pub(super) struct Collection {
-    pub(super) record: Record,
-    pub(super) version: u64,
+pub(crate) struct Collection {
+    pub(crate) record: Record,
+    pub(crate) version: u64,
     /// The body, if it is packed.
     pub(super) packed: Option<Rc<Vec<u8>>>,
 }

@@ -26,5 +26,5 @@ mod streams;
 mod strings;
 pub(crate) mod tree;
 pub(crate) mod txn;
-mod typed;
+pub(crate) mod typed;
 pub(crate) mod view;

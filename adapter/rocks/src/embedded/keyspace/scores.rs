@@ -1,19 +1,14 @@
 //! Reading a sorted set in the order of scores.
 //!
-//! An unpacked set has its lowest [`ranked`](crate::embedded::db::record::Record::ranked) members in a
-//! [tree](super::tree) and the others as rows. A new set has no rows. One from an older store has only rows, until
-//! [upkeep](crate::embedded::upkeep) has moved them into the tree.
+//! An unpacked set has its members in a [tree](super::tree). One from an older store may have the higher ones in
+//! [rows](crate::legacy) instead.
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, ScoreStart, ScoreVisitor};
 use bytes::Bytes;
 
 use crate::embedded::db::entries::{Entries, Entry};
-use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{
-    Family, KeyBuf, decode_score, record_key, score_entry, score_order, split_record_key, split_score_entry,
-    version_range,
-};
+use crate::embedded::db::schema::{KeyBuf, decode_score, score_entry, score_order, split_score_entry};
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::tree::Tree;
@@ -30,19 +25,8 @@ impl<S: Reader> TypedKeyspace<S> {
         Ok(set)
     }
 
-    fn tree_of(&self, set: &Collection) -> Tree<'_, S> {
+    pub(crate) fn tree_of(&self, set: &Collection) -> Tree<'_, S> {
         Tree { source: &self.source, version: set.version }
-    }
-
-    /// The greatest entry of the tree, if it has any.
-    pub(super) fn last_ranked(&self, set: &Collection) -> Outcome<Option<Vec<u8>>> {
-        set.record.ranked.checked_sub(1).map(|last| self.tree_of(set).select(last)).transpose()
-    }
-
-    /// The range of the rows. Before it are only the tombstones of those that moved into the tree.
-    pub(super) fn score_rows(&self, set: &Collection) -> Outcome<KeyRange> {
-        let lower = record_key(set.version, &self.last_ranked(set)?.unwrap_or_default());
-        Ok(KeyRange { lower, ..version_range(set.version) })
     }
 
     /// Visits the members in the order of (score, member).
@@ -71,15 +55,7 @@ impl<S: Reader> TypedKeyspace<S> {
             let flow = if is_tree {
                 self.tree_of(set).scan(bound, direction, visit)?
             } else {
-                let mut range = self.score_rows(set)?;
-                match (bound.map(|bound| record_key(set.version, bound)), direction) {
-                    (Some(bound), Direction::Forward) => range.lower = range.lower.max(bound),
-                    (Some(bound), Direction::Backward) => range.upper = Some(bound),
-                    (None, _) => {}
-                }
-                self.source.scan(Family::Scores, &range, direction, &mut |place, _| {
-                    visit(split_record_key(place)?)
-                })?
+                self.scan_score_rows(set, bound, direction, visit)?
             };
             if flow.is_break() {
                 return Ok(flow);

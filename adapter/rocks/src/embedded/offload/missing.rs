@@ -21,7 +21,7 @@ use crate::embedded::offload::value_ref::Value;
 /// The limits on the values of one key that are restored per fetch round.
 const ROUND_VALUES: usize = 16 * 1024;
 const ROUND_BYTES: u64 = 4 << 20;
-/// Records examined per page of remote keys.
+/// Records examined per round of a scan of all remote values.
 const PAGE_KEYS: usize = 1024;
 
 /// A pointer found in the store.
@@ -30,15 +30,6 @@ pub(crate) struct RemoteEntry {
     /// The key of the row or record that holds the pointer.
     pub(crate) at: Vec<u8>,
     pub(crate) need: RemoteValue,
-}
-
-/// A page of the keys that have remote values.
-#[derive(Default)]
-pub(crate) struct RemoteKeys {
-    pub(crate) strings: Vec<RemoteValue>,
-    pub(crate) contents: Vec<ContentId>,
-    /// The meta key at which the next page starts.
-    pub(crate) next: Option<Vec<u8>>,
 }
 
 /// The content of an unfinished key, and its last row so far.
@@ -236,27 +227,6 @@ impl Store {
         Ok(found.into_values())
     }
 
-    /// The keys with remote values among the `PAGE_KEYS` records that start at the meta key `from`.
-    pub(crate) fn remote_keys(&self, from: &[u8]) -> Result<RemoteKeys, StorageError> {
-        let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(from)));
-        let mut cursor = self.cursor(Some(&snapshot), Family::Meta, &range, Direction::Forward)?;
-        let mut page = RemoteKeys::default();
-        for _ in 0..PAGE_KEYS {
-            let Some((at, record)) = cursor.item() else { break };
-            let mut first = Search::new(1, u64::MAX, usize::MAX);
-            self.search_key(&snapshot, at, record, &mut first)?;
-            if let Some(RemoteEntry { need, .. }) = first.entries.pop() {
-                match need.0.in_content() {
-                    Some((content, _)) => page.contents.push(content),
-                    None => page.strings.push(need),
-                }
-            }
-            cursor.advance()?;
-        }
-        page.next = cursor.item().map(|(at, _)| at.to_vec());
-        Ok(page)
-    }
-
     /// The next remote values of all keys, limited to one fetch round, and where the scan goes on.
     pub(crate) fn remote_values_from(
         &self,
@@ -434,9 +404,9 @@ mod tests {
                     txn.source.put(Family::Meta, meta_key(&key.to_be_bytes()), record.clone())
                 })
             });
-            let page = store.remote_keys(b"").unwrap();
-            let rest = page.next.map(|from| store.remote_keys(&from).unwrap().strings.len());
-            assert_eq!((page.strings.len(), rest), (count.min(PAGE_KEYS), (count > PAGE_KEYS).then_some(1)));
+            let (page, next) = store.remote_values_from(&RemoteCursor::default()).unwrap();
+            let rest = next.map(|from| store.remote_values_from(&from).unwrap().0.len());
+            assert_eq!((page.len(), rest), (count.min(PAGE_KEYS), (count > PAGE_KEYS).then_some(1)));
         }
     }
 

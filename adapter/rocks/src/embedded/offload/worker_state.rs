@@ -29,7 +29,7 @@ pub(crate) struct WorkerState {
     pub(crate) extra: ExtraState,
 }
 
-/// State that earlier versions ignore, and drop before they flush. So after a rollback it is the default, not stale.
+/// State that an older store may lack. It is then the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ExtraState {
     /// The number of instances that the markers of the last flush cover; 0 if it is unknown.

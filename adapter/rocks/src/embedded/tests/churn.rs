@@ -51,7 +51,7 @@ impl Node {
 
     /// The number of memtable entries after draining the buffer.
     fn entries_written(&self) -> u64 {
-        let store = self.adapter.store_for_tests();
+        let store = self.adapter.store();
         store.lock_and_drain().unwrap();
         store.property("rocksdb.num-entries-active-mem-table")
     }
@@ -100,7 +100,7 @@ fn a_sorted_set_steps_over_no_tombstone_and_ranks_without_a_walk() {
     node.apply((0..20_000).map(|n| format!("ZADD z {n} m{n}")));
     node.flush();
     node.apply((0..10_000).map(|_| "ZPOPMIN z".to_owned()));
-    node.adapter.store_for_tests().lock_and_drain().unwrap();
+    node.adapter.store().lock_and_drain().unwrap();
     let (walked, ()) = steps(|| {
         assert_eq!(read(&node.adapter, "ZRANK z m15000"), Reply::Integer(5000));
         assert_eq!(read(&node.adapter, "ZCOUNT z 11000 (19000"), Reply::Integer(8000));
@@ -110,7 +110,7 @@ fn a_sorted_set_steps_over_no_tombstone_and_ranks_without_a_walk() {
     assert_eq!(walked, 0);
     // None of these reads was long enough to have the last write drained.
     assert_eq!(read(&node.adapter, "ZRANGEBYSCORE z 0 +inf LIMIT 9000 1"), Reply::bulks(["m19001".into()]));
-    assert!(node.adapter.store_for_tests().has_buffered());
+    assert!(node.adapter.store().has_buffered());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_bulk_removal_is_compacted_without_a_scan() {
     let node = Node::at(NEW);
     node.apply((0..20_000).map(|n| format!("SADD s m{n}")));
     node.flush();
-    let store = node.adapter.store_for_tests();
+    let store = node.adapter.store();
     let entries = || store.file_bytes(Family::Members, &[], &[0xff]);
     let full = entries();
     node.apply((100..20_000).map(|n| format!("SREM s m{n}")));
@@ -151,7 +151,7 @@ fn a_bulk_removal_is_compacted_without_a_scan() {
 #[test]
 fn a_few_thousand_removals_do_not_rewrite_the_other_keys() {
     let node = Node::at(NEW);
-    let store = node.adapter.store_for_tests();
+    let store = node.adapter.store();
     node.apply((0..20_000).map(|n| format!("SET key:{n} value")));
     store.compact_all(|| false).unwrap();
     let before = store.settled_files(Family::Meta).unwrap();
@@ -167,7 +167,7 @@ fn removing_fields_that_share_a_deadline_steps_over_none_that_are_gone() {
     node.apply((1000..2000).map(|n| format!("HSETEX h PXAT 99999 FIELDS 1 f{n} v")));
     node.flush();
     node.apply((1000..1800).map(|n| format!("HDEL h f{n}")));
-    node.adapter.store_for_tests().lock_and_drain().unwrap();
+    node.adapter.store().lock_and_drain().unwrap();
     let (walked, reply) = steps(|| node.call("HDEL h f1800"));
     assert!(walked < 10 && reply == Reply::Integer(1), "{walked} steps");
 }
@@ -180,13 +180,13 @@ fn a_long_read_of_one_key_leaves_the_buffer_alone() {
     node.apply(["SREM s m1 m2".to_owned(), "SADD s new".to_owned()]);
     let Reply::Set(members) = read(&node.adapter, "SMEMBERS s") else { panic!("not a set") };
     assert_eq!(members.len(), 9999);
-    assert!(node.adapter.store_for_tests().has_buffered());
+    assert!(node.adapter.store().has_buffered());
 }
 
 #[test]
 fn a_collection_is_packed_while_small_and_again_once_it_has_shrunk() {
     let node = Node::at(NEW);
-    let is_packed = || record(&node.adapter.store_for_tests(), "z").is_packed;
+    let is_packed = || record(&node.adapter.store(), "z").is_packed;
     node.apply((0..128).map(|n| format!("ZADD z {n} m{n}")));
     assert!(is_packed());
     node.call("ZADD z 128 m128");
@@ -207,7 +207,7 @@ fn the_recount_corrects_the_size_of_old_format_content() {
     node.version = NEW;
     node.call("SET k value");
     node.apply((0..1000).map(|n| format!("DEL l{n}")));
-    assert!(node.adapter.store_for_tests().state().live_bytes > 10_000);
+    assert!(node.adapter.store().state().live_bytes > 10_000);
     let deadline = Instant::now() + Duration::from_secs(30);
     while node.adapter.live_bytes().is_none() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(10));
@@ -220,7 +220,7 @@ fn nothing_is_written_in_the_new_format_before_finalization() {
     let node = Node::at(OLD);
     node.apply(["HSET h f v", "SADD s 1", "ZADD z 1 m", "RPUSH l e", "XADD x * f v"].map(str::to_owned));
     read(&node.adapter, "ZRANGE z 0 -1");
-    let store = node.adapter.store_for_tests();
+    let store = node.adapter.store();
     assert!(["h", "s", "z", "l", "x"].iter().all(|key| !record(&store, key).is_extended));
     assert_eq!(store.state().encode()[..4], 2_u32.to_be_bytes());
     assert_eq!(store.chores().conversion(), None);
@@ -232,7 +232,7 @@ fn an_older_sorted_set_is_converted_after_its_first_read() {
     node.apply((0..5000).map(|n| format!("ZADD z {} m{n}", n % 1000)));
     node.version = NEW;
     node.call("SET finalized 1");
-    let (store, digest) = (node.adapter.store_for_tests(), wait(node.adapter.digest()).unwrap());
+    let (store, digest) = (node.adapter.store(), wait(node.adapter.digest()).unwrap());
     let rank = read(&node.adapter, "ZRANK z m2500");
     eventually("the conversion", || !record(&store, "z").has_score_rows());
     assert_eq!(steps(|| read(&node.adapter, "ZRANK z m2500")), (0, rank));
@@ -298,7 +298,7 @@ fn overwrites_do_not_count_as_live_data_and_removals_give_all_back() {
     };
     for round in 0..10 {
         node.apply(fill(round));
-        let live = node.adapter.store_for_tests().state().live_bytes;
+        let live = node.adapter.store().state().live_bytes;
         assert!((2_500_000..2_550_000).contains(&live), "{live} bytes in round {round}");
         assert!(node.adapter.data_bytes() <= live);
         node.flush();
@@ -314,7 +314,7 @@ fn a_large_key_is_copied_without_an_effect_for_each_element() {
     node.apply(
         ["XGROUP CREATE x g 0", "XREADGROUP GROUP g c COUNT 9 STREAMS x >", "SET y 1"].map(str::to_owned),
     );
-    let store = node.adapter.store_for_tests();
+    let store = node.adapter.store();
     let mut txn = Txn::begin(&store, None);
     for call in ["ZREM z m7", "COPY z w", "ZADD w 0.5 half", "COPY x y REPLACE", "DEL x"] {
         let args: Vec<_> = call.split(' ').map(str::as_bytes).collect();
@@ -340,7 +340,7 @@ fn a_collection_that_fits_its_record_again_is_packed_once_it_is_read_as_a_whole(
         let node = Node::at(NEW);
         node.apply((0..1000).map(|n| add.replace('#', &n.to_string())));
         node.apply((128..1000).map(|n| remove.replace('#', &n.to_string())));
-        let (store, revision) = (node.adapter.store_for_tests(), read(&node.adapter, "RAFT.REVISION k"));
+        let (store, revision) = (node.adapter.store(), read(&node.adapter, "RAFT.REVISION k"));
         assert!(!record(&store, "k").is_packed);
         let before = read(&node.adapter, whole);
         eventually(whole, || record(&store, "k").is_packed);
@@ -353,7 +353,7 @@ fn a_brief_read_aborts_at_many_tombstones_and_a_slow_read_succeeds() {
     let node = Node::at(NEW);
     node.apply((1..=6000).map(|n| format!("XADD x {n}-1 f v")));
     node.flush();
-    let store = node.adapter.store_for_tests();
+    let store = node.adapter.store();
     // The snapshot keeps compaction from dropping the tombstones.
     let _snapshot = store.raw_snapshot();
     node.apply((2..6000).map(|n| format!("XDEL x {n}-1")));

@@ -146,12 +146,12 @@ fn a_snapshot_replaces_all_content_and_survives_a_crash_right_after() {
     let (stream, digest) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
-    change(&adapter.store_for_tests(), 7);
+    change(&adapter.store(), 7);
     let applied = wait(adapter.install(Box::new(io::Cursor::new(stream)))).unwrap();
     assert_eq!((applied.position.clone(), applied.now_ms), (position(30), 1030));
     assert_eq!(wait(adapter.digest()).unwrap(), (position(30), digest));
     assert_eq!(adapter.applied(), applied);
-    adapter.store_for_tests().keep_files();
+    adapter.store().keep_files();
     let copy = copy_of(dir.path());
     let after = open(copy.path()).unwrap();
     assert_eq!(wait(after.digest()).unwrap(), (position(30), digest));
@@ -182,7 +182,7 @@ fn a_crash_in_the_middle_of_an_install_leaves_the_old_content() {
     let (stream, _) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
-    change(&adapter.store_for_tests(), 7);
+    change(&adapter.store(), 7);
     let position_7 = wait(adapter.flush()).unwrap();
     let before = wait(adapter.digest()).unwrap();
     let mut copy = None;
@@ -201,7 +201,7 @@ fn a_corrupt_or_truncated_stream_is_rejected_and_changes_nothing() {
     let (stream, _) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
-    change(&adapter.store_for_tests(), 7);
+    change(&adapter.store(), 7);
     let before = wait(adapter.digest()).unwrap();
     let mut flipped = stream.clone();
     flipped[stream.len() / 2] ^= 1;
@@ -219,11 +219,11 @@ fn a_snapshot_is_unaffected_by_later_writes_and_installs() {
     let (other, _) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
-    (1..=10).for_each(|index| change(&adapter.store_for_tests(), index));
+    (1..=10).for_each(|index| change(&adapter.store(), index));
     let at_10 = wait(adapter.digest()).unwrap();
     let taken = adapter.snapshot().unwrap();
     let given_up = adapter.snapshot().unwrap();
-    (11..=20).for_each(|index| change(&adapter.store_for_tests(), index));
+    (11..=20).for_each(|index| change(&adapter.store(), index));
     wait(adapter.install(Box::new(io::Cursor::new(other)))).unwrap();
     drop(given_up);
     assert_eq!(taken.applied().position, position(10));
@@ -300,7 +300,7 @@ fn a_later_format_is_refused() {
 fn expired_keys_are_hidden_reported_and_due() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
-    let store = adapter.store_for_tests();
+    let store = adapter.store();
     let mut txn = Txn::begin(&store, None);
     txn.advance(100);
     txn.string_put(b"k", b"v", Some(200)).unwrap();

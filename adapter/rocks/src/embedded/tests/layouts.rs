@@ -170,7 +170,7 @@ fn play(seed: u64, runs: u64, old: u64) {
     let expected = wait(memory.digest()).unwrap();
 
     // Simulate a crash: reopen a copy of the files and replay the rest of the log.
-    replicas[0].store_for_tests().keep_files();
+    replicas[0].store().keep_files();
     let crashed = copy_of(dirs[0].path());
     let restarted = open(crashed.path(), 8 * MIB);
     for run in &log[restarted.applied().position.index as usize..] {

@@ -33,7 +33,7 @@ impl Drop for End<'_> {
 fn readers_see_runs_atomically_during_buffering_and_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
-    adapter.store_for_tests().seal_at(2000);
+    adapter.store().seal_at(2000);
     let done = AtomicBool::new(false);
     let read = |args: &[&[u8]]| {
         wait(adapter.read(0, args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect(), 0)).reply
@@ -102,7 +102,7 @@ fn a_few_grouped_reads_do_not_drain_the_buffer() {
         database: 0,
         args: args.iter().copied().map(Bytes::from_static).collect(),
     };
-    let store = adapter.store_for_tests();
+    let store = adapter.store();
     let replies = |calls| wait(adapter.read_together(calls, 0)).into_iter().map(|outcome| outcome.reply);
     let both = vec![read(&[b"GET", b"a"]), read(&[b"GET", b"b"])];
     assert!(replies(both).eq([Reply::bulk(b"1"), Reply::bulk(b"2")]));
@@ -147,7 +147,7 @@ fn a_flush_persists_buffered_records_and_a_clear_deletes_them() {
 fn overwriting_one_hot_key_still_triggers_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
-    adapter.store_for_tests().seal_at(10_000);
+    adapter.store().seal_at(10_000);
     for index in 1..=2000 {
         wait(adapter.apply(run(index, &[&[b"SET", b"k", &[b'v'; 100]]]))).unwrap();
     }

@@ -59,7 +59,7 @@ struct Node {
 impl Node {
     fn open(dir: TempDir) -> Self {
         let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
-        adapter.store_for_tests().keep_files();
+        adapter.store().keep_files();
         let heard = Arc::<EventLog>::default();
         adapter.listeners().add(heard.clone());
         Self { index: adapter.applied().position.index, adapter, dir, heard }
@@ -99,7 +99,7 @@ impl Node {
 
     /// The number of rows in RocksDB, after everything is written.
     fn rows(&self) -> usize {
-        let store = self.adapter.store_for_tests();
+        let store = self.adapter.store();
         store.lock_and_drain().unwrap();
         let count = |family| {
             let all = KeyRange::from(KeyBuf::new());
@@ -127,10 +127,7 @@ fn adopted(content: &str, long: &str, meanwhile: &str) -> usize {
         ahead.adapter.listeners().activity().changes(),
         plain.adapter.listeners().activity().changes()
     );
-    assert_eq!(
-        ahead.adapter.store_for_tests().state().live_bytes,
-        plain.adapter.store_for_tests().state().live_bytes
-    );
+    assert_eq!(ahead.adapter.store().state().live_bytes, plain.adapter.store().state().live_bytes);
     wait(ahead.adapter.flush()).unwrap();
     let restarted = Node::open(copy_of(ahead.dir.path()));
     assert_eq!(wait(restarted.adapter.digest()).unwrap(), wait(plain.adapter.digest()).unwrap(), "{long}");

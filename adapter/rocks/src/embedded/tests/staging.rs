@@ -64,7 +64,7 @@ fn chunks(adapter: &EmbeddedAdapter) -> usize {
     use crate::embedded::db::key_range::KeyRange;
     use crate::embedded::db::schema::KeyBuf;
     use adapter_api::keyspace::Direction;
-    let store = adapter.store_for_tests();
+    let store = adapter.store();
     let mut cursor =
         store.cursor(None, Family::Chunks, &KeyRange::from(KeyBuf::new()), Direction::Forward).unwrap();
     let mut count = 0;

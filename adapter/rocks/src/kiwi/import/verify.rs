@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use adapter_api::clock::unix_ms;
 use adapter_api::error::{Outcome, storage_error};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
-use adapter_api::{ImportError, Op, RESERVED};
+use adapter_api::{ImportError, Op, RESERVED, blocking};
 use adapter_commands::command::vector::{math, visit_all};
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -14,7 +14,6 @@ use super::fingerprint::KeyContent;
 use super::keys::PAGE_KEYS;
 use super::live::{LiveCopy, QUEUED_CHUNKS, written_directly};
 use super::named::Purpose;
-use crate::embedded::adapter::blocking;
 use crate::embedded::keyspace::view::View;
 
 /// Kiwi and the cluster expire a key at slightly different times. One that differs so near its end is copied again.

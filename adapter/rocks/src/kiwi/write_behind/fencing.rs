@@ -2,12 +2,12 @@
 
 use super::Worker;
 use super::error::FlushError;
-use super::restore::has_evicted_values;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 use crate::kiwi::compatibility;
 use crate::kiwi::lineage::Lineage;
 use crate::kiwi::ownership::{self, Ownership};
+use crate::legacy::evicted_values::has_evicted_values;
 
 impl Worker {
     /// Verifies that Kiwi is this node's and has lost nothing. True if it holds adopted data that is to be taken over.

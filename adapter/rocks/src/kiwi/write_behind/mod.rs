@@ -20,7 +20,6 @@ mod flush;
 mod pacing;
 mod plan;
 mod repair;
-mod restore;
 mod rewrite_budget;
 mod saving;
 mod send;

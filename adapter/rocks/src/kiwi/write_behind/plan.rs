@@ -289,7 +289,7 @@ impl Content<'_> {
 }
 
 fn storage_error(stop: adapter_api::Stop) -> StorageError {
-    crate::embedded::storage_error(stop)
+    adapter_api::error::storage_error(stop)
 }
 
 #[cfg(test)]

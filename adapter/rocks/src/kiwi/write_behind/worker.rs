@@ -14,7 +14,6 @@ use super::archiving::Archiving;
 use super::error::FlushError;
 use super::flush::{Flushed, Session};
 use super::pacing::FlushDelay;
-use super::restore::RestorePass;
 use super::rewrite_budget::RewriteBudget;
 use super::{Control, InlineLimits};
 use crate::embedded::EmbeddedAdapter;
@@ -29,6 +28,7 @@ use crate::kiwi::import::relay::Relay;
 use crate::kiwi::list_locks::ListLocks;
 use crate::kiwi::snapshot_gate::SnapshotGate;
 use crate::kiwi::value_cache::ValueCache;
+use crate::legacy::evicted_values::RestorePass;
 
 /// The first and the longest delay before reconnecting.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -196,7 +196,7 @@ impl Worker {
                 verified_at = Instant::now();
             }
             if let Some(pass) = restoring.take() {
-                restoring = self.restore_some(&store, pass)?;
+                restoring = self.runtime.block_on(pass.advance(&self.index, &self.fetcher))?;
             }
             session.budget.is_unlimited = self.is_draining();
             let is_archiving =

@@ -107,7 +107,7 @@ enum Step<T> {
 }
 
 /// Read access to a non-empty tree.
-pub(super) struct Tree<'r, R> {
+pub(crate) struct Tree<'r, R> {
     pub(super) source: &'r R,
     pub(super) version: u64,
 }
@@ -147,7 +147,7 @@ impl<R: Reader> Tree<'_, R> {
     }
 
     /// The key at a rank that exists.
-    pub(super) fn select(&self, mut rank: u64) -> Outcome<Vec<u8>> {
+    pub(crate) fn select(&self, mut rank: u64) -> Outcome<Vec<u8>> {
         self.descend(|page| {
             for entry in entries(page) {
                 let entry = entry?;

@@ -69,7 +69,7 @@ fn split(page: &mut Vec<u8>) -> Result<(Vec<u8>, Vec<u8>), Malformed> {
 }
 
 /// The tree of a sorted set that is being changed.
-pub(in crate::embedded::keyspace) struct TreeMut<'t, 's> {
+pub(crate) struct TreeMut<'t, 's> {
     pub(in crate::embedded::keyspace) overlay: &'t mut Overlay<'s>,
     pub(in crate::embedded::keyspace) version: u64,
     /// Holds the tree's key count and its next page id.
@@ -81,7 +81,7 @@ type Followed = (u64, usize);
 
 impl TreeMut<'_, '_> {
     /// Adds a key that is not in the tree.
-    pub(in crate::embedded::keyspace) fn insert(&mut self, key: &[u8]) -> Outcome<()> {
+    pub(crate) fn insert(&mut self, key: &[u8]) -> Outcome<()> {
         if self.record.ranked == 0 {
             self.overlay.insert(Family::Chunks, place_key(self.version, ROOT), vec![0])?;
         }

@@ -31,10 +31,10 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::snapshot::scan_content;
-use crate::embedded::storage_error;
 use crate::kiwi::client::{Request, RequestPacker};
 use crate::kiwi::import::fingerprint;
 use crate::kiwi::snapshot_values::SnapshotValues;
+use adapter_api::error::storage_error;
 
 /// The wait for a run that is being applied.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,31 +1,21 @@
-//! Fetching values before a command asks for them.
-//!
-//! A command stops at its first missing value, and so does the next pop of the same list. Without reading ahead, a
-//! thousand pops would take a thousand round trips, and apply would wait for all of them.
+//! Predicts the next misses from the last: the rows around a missing value, and the keys of its [series](super::key_series).
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use adapter_api::Batch;
 use adapter_api::error::StorageError;
 
 use super::key_series::KeySeries;
+use super::{FIRST_WINDOW, GROWTH, MAX_BYTES, MAX_WINDOW};
 use crate::embedded::db::names::{name_of, split_name};
 use crate::embedded::db::schema::place_key;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue};
+use crate::planner::MAX_KEY;
 
-/// Values read ahead at first, their growth per round, and the most per round.
-const FIRST_WINDOW: u64 = 16;
-const GROWTH: u64 = 8;
-const MAX_WINDOW: u64 = 16 * 1024;
-/// Bytes read ahead per round.
-const MAX_BYTES: u64 = 16 << 20;
 /// Rounds of reading ahead in one hash. Its fields are read in any order, so more would be wasted on a large one.
 const HASH_ROUNDS: u32 = 6;
-/// Longer arguments are assumed not to be keys.
-const MAX_KEY: usize = 1024;
 /// The keys of a series that are read ahead at once within a command or run.
 const SERIES_WINDOW: u64 = 4096;
 /// The same across commands, and the bytes of their values. They are small because a single reply waits for them.
@@ -37,7 +27,7 @@ const CACHE_PARTS: u64 = 64;
 
 /// What has been read ahead for one command or run, by the version of the content.
 #[derive(Default)]
-pub(super) struct ReadAhead {
+pub(crate) struct ReadAhead {
     /// For each list, the positions last covered and the window size.
     lists: HashMap<u64, (Range<u64>, u64)>,
     /// For each hash, the number of rounds with a miss and the last row key covered.
@@ -47,7 +37,7 @@ pub(super) struct ReadAhead {
 
 impl ReadAhead {
     /// The values near those that an attempt was missing.
-    pub(super) fn around(
+    pub(crate) fn around(
         &mut self,
         store: &Store,
         needs: &[RemoteValue],
@@ -128,11 +118,11 @@ impl ReadAhead {
 
 /// Reads ahead for clients that count through keys with one command for each.
 #[derive(Default)]
-pub(super) struct ClientSeries(Mutex<KeySeries>);
+pub(crate) struct ClientSeries(Mutex<KeySeries>);
 
 impl ClientSeries {
     /// The values to add to a cache of `cache_bytes` after a command's first misses.
-    pub(super) fn after(
+    pub(crate) fn after(
         &self,
         store: &Store,
         needs: &[RemoteValue],
@@ -166,29 +156,9 @@ fn in_series(
     store.first_remote_values(&names, FIRST_WINDOW, bytes)
 }
 
-/// The first values of every key that the arguments of the batches may name. A script that fails at a missing value
-/// reveals only one key per attempt.
-pub(super) fn named_in(store: &Store, batches: &[Batch]) -> Result<Vec<RemoteValue>, StorageError> {
-    let databases = store.state().databases;
-    let mut names = Vec::new();
-    for batch in batches {
-        let (mut commands, mut args) = (batch.commands(), Vec::new());
-        while names.len() < MAX_WINDOW as usize && commands.next_into(&mut args)? {
-            let id = databases.id(commands.database().unwrap_or(0));
-            let keys = args.iter().skip(1).filter(|arg| arg.len() <= MAX_KEY).take(MAX_WINDOW as usize);
-            names.extend(keys.map(|key| name_of(id, key).to_vec()));
-        }
-    }
-    names.sort_unstable();
-    names.dedup();
-    store.first_remote_values(&names, FIRST_WINDOW, MAX_BYTES)
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
-
-    use adapter_api::batch::{Batch, CommandBuffer};
 
     use super::*;
     use crate::embedded::offload::remote::ValueId;
@@ -247,18 +217,6 @@ mod tests {
         assert_eq!(largest(1, u64::MAX), CLIENT_SERIES_WINDOW);
         assert_eq!(around(CLIENT_SERIES_BYTES).map(|len| largest(len, u64::MAX)), [2, 1, 1]);
         assert_eq!(around(CACHE_PARTS).map(|cache_bytes| largest(1, cache_bytes)), [0, 1, 1]);
-    }
-
-    #[test]
-    fn arguments_count_as_keys_up_to_the_length_limit() {
-        let (_dir, store) = new_store();
-        for key in around(MAX_KEY).map(|len| vec![1; len]) {
-            put_remote_strings(&store, [&key], ValuePointer::of(b"v"));
-            let mut commands = CommandBuffer::default();
-            commands.push(&[b"GET", &key]);
-            let batches = [Batch::new(0, 0, [&commands])];
-            assert_eq!(named_in(&store, &batches).unwrap().len(), usize::from(key.len() <= MAX_KEY));
-        }
     }
 
     #[test]

@@ -18,11 +18,11 @@ use crate::embedded::error::storage;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
-use crate::embedded::upkeep::Host;
+use crate::embedded::upkeep::{Host, commit_chore};
 
 /// Runs the recount on a background thread.
 #[derive(Default)]
-pub(super) struct Recounter {
+pub(crate) struct Recounter {
     thread: Background,
     progress: Arc<Mutex<Progress>>,
 }
@@ -36,7 +36,7 @@ struct Progress {
 
 impl Recounter {
     /// The exact live data size, or `None` until a recount has confirmed it. Starts a recount if needed.
-    pub(super) fn live_bytes(&self, host: impl Host) -> Option<u64> {
+    pub(crate) fn live_bytes(&self, host: impl Host) -> Option<u64> {
         let store = host.store();
         let state = store.state();
         // The keys of a flushed database count until they are swept.
@@ -71,13 +71,11 @@ impl Recounter {
 fn correct(host: &impl Host, store: &Store, is_stopping: &AtomicBool) -> Result<bool, StorageError> {
     let Some((assumed, counted)) = storage(count(store, is_stopping))? else { return Ok(false) };
     if assumed != counted {
-        host.between_runs(|| {
-            let mut txn = Txn::begin(store, None);
-            let state = &mut txn.source.state;
-            state.live_bytes = (state.live_bytes + counted).saturating_sub(assumed);
-            let position = state.applied.position.clone();
-            txn.commit(position)
-        })?;
+        let adjust = |txn: &mut Txn<'_>| {
+            txn.source.state.live_bytes = (txn.source.state.live_bytes + counted).saturating_sub(assumed);
+            Ok(())
+        };
+        host.between_runs(|| commit_chore(store, adjust))?;
     }
     Ok(assumed == counted)
 }

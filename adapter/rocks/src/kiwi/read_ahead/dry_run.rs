@@ -10,19 +10,18 @@ use std::time::{Duration, Instant};
 
 use adapter_api::error::Outcome;
 use adapter_api::{Batch, CommandBuffer, Speculating, blocking, slow_reads, version};
-use adapter_commands::command::{self, Group, attribution, revision, scripting};
+use adapter_commands::command;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::fetcher::Fetcher;
-use super::read_ahead;
-use super::read_context::ReadContext;
+use super::named;
 use crate::embedded::cold::hints::Hints;
 use crate::embedded::cold::readers::FOR_READS;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::remote::RemoteValues;
+use crate::kiwi::fetcher::Fetcher;
+use crate::kiwi::read_context::ReadContext;
+use crate::planner::{self, MANY_VALUES};
 
-/// Fewer values than this are fetched in one short round at apply time, together with those of other clients.
-const MANY_VALUES: usize = 64;
 /// After a dry run that misses nothing, the same script or command gets none for this multiple of its duration.
 const REST_FACTOR: u32 = 20;
 /// The number of buckets by which scripts and commands rest.
@@ -33,12 +32,9 @@ const MAX_STALENESS: Duration = Duration::from_millis(10);
 const MAX_ATTEMPTS: u32 = 32;
 /// Larger writes get no dry run: they would be copied, and sent to every peer twice.
 const MAX_COMMAND_BYTES: usize = 2 << 20;
-/// Commands of strings, hashes and lists that read no value, at least without options.
-const BLIND_WRITES: [&str; 10] =
-    ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hdel", "lpush", "rpush"];
 
 /// Decides which writes get a dry run, and runs it.
-pub(super) struct Discovery {
+pub(crate) struct DryRuns {
     fetcher: Fetcher,
     /// The origin of the times below, which are in microseconds.
     started: Instant,
@@ -46,14 +42,14 @@ pub(super) struct Discovery {
     fresh_until: AtomicU64,
 }
 
-impl Discovery {
-    pub(super) fn new(fetcher: Fetcher) -> Arc<Self> {
+impl DryRuns {
+    pub(crate) fn new(fetcher: Fetcher) -> Arc<Self> {
         let rests_until = (0..BUCKETS).map(|_| AtomicU64::new(0)).collect();
         Arc::new(Self { fetcher, started: Instant::now(), rests_until, fresh_until: AtomicU64::new(0) })
     }
 
     /// Makes the first dry run, which does not wait for Kiwi, and returns the remaining work.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         self: &Arc<Self>,
         commands: &CommandBuffer,
         now_ms: u64,
@@ -81,9 +77,9 @@ impl Discovery {
                 return None;
             }
         }
-        let discovery = Arc::clone(self);
+        let dry_runs = Arc::clone(self);
         Some(Box::pin(async move {
-            discovery.fetcher.unless_hung(discovery.fetch(&batch, &mut context)).await;
+            dry_runs.fetcher.unless_hung(dry_runs.fetch(&batch, &mut context)).await;
             context.pin_fetched();
         }))
     }
@@ -95,7 +91,7 @@ impl Discovery {
                 break;
             }
             let named = if attempt == 2 { std::slice::from_ref(batch) } else { &[] };
-            let named = read_ahead::named_in(&self.fetcher.store(), named).ok()?;
+            let named = named::first_values(&self.fetcher.store(), named).ok()?;
             if context.fetch_missing(&self.fetcher, named).await.ok()?.is_some() {
                 break;
             }
@@ -122,51 +118,19 @@ impl Discovery {
     }
 }
 
-/// A hash of the script or command for which a write deserves a dry run, if there is one.
+/// A hash of the script or command for which a write deserves a dry run, if there is one. A few values are fetched in one
+/// short round at apply time instead, together with those of other clients.
 fn signature(commands: &CommandBuffer) -> Option<u64> {
     if commands.bytes().len() > MAX_COMMAND_BYTES {
         return None;
     }
-    let (mut commands, mut args, mut values) = (commands.commands(), Vec::new(), 0);
-    while let Ok(true) = commands.next_into(&mut args) {
-        let Some((more, name)) = estimate(attribution::called(&args)) else { continue };
-        values += more;
-        if values >= MANY_VALUES {
-            return Some(xxh3_64(name));
+    let (mut values, mut reader) = (0, None);
+    planner::visit_calls(commands.commands(), |call, _| {
+        if let Some((more, name)) = call.value_count().filter(|_| values < MANY_VALUES) {
+            (values, reader) = (values + more, Some(name));
         }
-    }
-    None
-}
-
-/// About how many values a call may read, and the argument that identifies its kind.
-fn estimate<'a>(args: &[&'a [u8]]) -> Option<(usize, &'a [u8])> {
-    let spec = command::resolve(args).ok()?;
-    let values = match spec.name {
-        scripting::SCRIPT => return estimate(args.get(2..)?),
-        name if scripting::is_run(name) || scripting::is_reading_run(name) => {
-            return Some((MANY_VALUES, args.get(1)?));
-        }
-        revision::EXEC
-        | "sort"
-        | "sort_ro"
-        | "lrem"
-        | "linsert"
-        | "lpos"
-        | "lrange"
-        | "hgetall"
-        | "hvals" => MANY_VALUES,
-        name if BLIND_WRITES.contains(&name) => return None,
-        name if name.starts_with("raft.") => return estimate(command::nested_call(spec, args).ok()??.1),
-        _ if matches!(
-            spec.group,
-            Group::String | Group::Hash | Group::List | Group::Bitmap | Group::HyperLogLog
-        ) =>
-        {
-            args.len() / 2
-        }
-        _ => return None,
-    };
-    Some((values, spec.name.as_bytes()))
+    });
+    reader.filter(|_| values >= MANY_VALUES).map(xxh3_64)
 }
 
 #[cfg(test)]
@@ -181,10 +145,10 @@ mod tests {
         let mut commands = CommandBuffer::default();
         commands.push(&[b"GETSET", b"k", b"v"]);
         let batch = Batch::new(0, 0, [&commands]).at_version(version::CURRENT);
-        let (discovery, mut context) =
-            (Discovery::new(worker.fetcher.clone()), ReadContext::of(&worker.fetcher));
-        discovery.dry_run(&batch, &context).unwrap();
-        worker.runtime.block_on(discovery.fetch(&batch, &mut context)).unwrap();
+        let (dry_runs, mut context) =
+            (DryRuns::new(worker.fetcher.clone()), ReadContext::of(&worker.fetcher));
+        dry_runs.dry_run(&batch, &context).unwrap();
+        worker.runtime.block_on(dry_runs.fetch(&batch, &mut context)).unwrap();
         !context.has_missing()
     }
 

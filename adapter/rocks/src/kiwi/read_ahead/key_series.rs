@@ -3,9 +3,8 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The number of keys in the first prediction, and its growth.
-const FIRST_WINDOW: u64 = 16;
-const GROWTH: u64 = 8;
+use super::{FIRST_WINDOW, GROWTH};
+
 /// How many numbers in a key, from its end, may be the counter.
 const MAX_NUMBERS: usize = 3;
 /// With this many patterns, all are forgotten.
