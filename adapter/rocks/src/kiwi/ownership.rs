@@ -12,9 +12,10 @@
 use std::collections::HashSet;
 
 use adapter_api::RESERVED;
+use adapter_pager::Pager;
 use redis_protocol::resp2::types::BytesFrame;
 
-use super::client::{Client, Request, RequestError, bulk, scanned};
+use super::client::{Client, Request, RequestError, bulk};
 use super::instances::instance_of;
 use super::lineage::Lineage;
 use crate::embedded::offload::worker_state::WorkerState;
@@ -249,17 +250,15 @@ async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, Reques
 
 /// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it returns nil for an instance that fails to read.
 async fn is_empty(client: &Client) -> Result<bool, RequestError> {
-    let mut cursor = b"0".to_vec();
     // Small at first, so that the reply stays small. It grows while Kiwi finds only expired keys.
-    let mut count = 1_u32;
-    loop {
-        let request = Request::new(&[b"SCAN", &cursor, b"COUNT", count.to_string().as_bytes()]);
-        match scanned(client.call(request).await?) {
-            Some((next, keys)) if keys.is_empty() && next == b"0" => return Ok(true),
-            Some((next, keys)) if keys.is_empty() => (cursor, count) = (next, (count * 4).min(256)),
-            _ => return Ok(false),
+    let mut pager = Pager::keys(None, 1);
+    while !pager.is_done() {
+        if pager.advance(&client.call(Request::page(&pager)).await?).is_none_or(|keys| !keys.is_empty()) {
+            return Ok(false);
         }
+        pager.page_size = (pager.page_size * 4).min(256);
     }
+    Ok(true)
 }
 
 #[cfg(test)]

@@ -1,161 +1,85 @@
-//! A connection that outlives the failure of a node: requests are retried, on other members if need be.
+//! Connects to the cluster, so that requests outlive the failure of a node.
 
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft::status::MemberStatus;
-use redis_protocol::resp2::types::BytesFrame;
 
-use super::super::client::{Client, Login};
 use super::super::failure::Failure;
-use crate::resp::client::{Endpoints, Pipeline, Reconnecting, RetryError};
+use crate::resp::client::{Call, Client, ClientError, Connection, Endpoints, Login, Value};
 
 /// A node may be silent for this fraction of the timeout before another is tried.
 const ATTEMPTS: u32 = 3;
-/// The error codes after which the same request may succeed later or elsewhere.
-const TRANSIENT: &[&str] =
-    &["BUSY", "CLUSTERDOWN", "LOADING", "MOVED", "NOCLUSTER", "STALE", "TIMEOUT", "TRYAGAIN"];
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
 
 /// The failure for a reply that is an error, or has the wrong shape.
-pub(super) fn unexpected(reply: &BytesFrame) -> Failure {
+pub(super) fn unexpected(reply: &Value) -> Failure {
     Failure::Failed(match reply {
-        BytesFrame::Error(text) => text.to_string(),
+        Value::Error(text) => text.clone(),
         _ => "the cluster sent an unexpected reply".to_owned(),
     })
 }
 
-/// How to reach the cluster.
-#[derive(Debug)]
-pub(super) struct Cluster {
-    /// The given address, then those that the members advertise.
-    addresses: Vec<String>,
-    login: Login,
-    timeout: Duration,
-    /// The cluster id; `None` if the user lacks permission to read it.
-    id: Option<String>,
+/// The replies to commands that are safe to repeat. An error reply is a failure.
+pub(super) fn ask(client: &mut Client, calls: &[Call]) -> Result<Vec<Value>, Failure> {
+    let replies = client.pipeline(calls)?;
+    match replies.iter().find(|reply| matches!(reply, Value::Error(_))) {
+        Some(error) => Err(unexpected(error)),
+        None => Ok(replies),
+    }
 }
 
-impl Cluster {
-    /// Asks a node for the other members.
-    pub(super) fn discover(address: &str, login: Login, timeout: Duration) -> Result<Self, Failure> {
-        let members = match members(&mut Client::connect(address, &login, timeout / ATTEMPTS)?) {
-            Err(Failure::Failed(text)) if text.starts_with("NOPERM") => Vec::new(),
-            Err(Failure::Failed(text)) if text.starts_with("ERR unknown command") => {
+/// Asks a node for the other members.
+pub(super) fn discover(address: &str, login: Login, timeout: Duration) -> Result<Endpoints, Failure> {
+    let connection = Connection::open(address, &login, timeout / ATTEMPTS);
+    let members =
+        match members(&mut connection.map_err(Failure::because(format!("cannot connect to {address}")))?) {
+            Err(error) if error.to_string().starts_with("NOPERM") => Vec::new(),
+            Err(error) if error.to_string().starts_with("ERR unknown command") => {
                 return Err(Failure::Failed(format!("{address} is not a raft-proxy node")));
             }
             members => members.map_err(Failure::because(address))?,
         };
-        let others =
-            members.iter().map(|member| &member.resp).filter(|other| !other.is_empty() && *other != address);
-        let addresses = std::iter::once(address.to_owned()).chain(others.cloned()).collect();
-        Ok(Self { addresses, login, timeout, id: id(&members) })
-    }
+    let others =
+        members.iter().map(|member| &member.resp).filter(|other| !other.is_empty() && *other != address);
+    let addresses = std::iter::once(address.to_owned()).chain(others.cloned()).collect();
+    Ok(cluster(addresses, login, timeout, id(&members)))
+}
 
-    fn connect(&self, address: &str) -> Result<Client, Failure> {
-        let mut client = Client::connect(address, &self.login, self.timeout / ATTEMPTS)?;
+/// The given address comes first. The id is `None` if the user lacks permission to read it.
+fn cluster(addresses: Vec<String>, login: Login, timeout: Duration, cluster_id: Option<String>) -> Endpoints {
+    let given = addresses[0].clone();
+    let handshake = Arc::new(move |address: &str, connection: &mut Connection| {
         // Behind a tunnel, an advertised address may belong to something else.
-        if address != self.addresses[0] && self.id.is_some() && id(&members(&mut client)?) != self.id {
-            return Err(Failure::Failed(format!("{address} belongs to another cluster")));
+        if address != given && cluster_id.is_some() && id(&members(connection)?) != cluster_id {
+            return Err(io::Error::other("it belongs to another cluster"));
         }
-        client.call(&["RAFT.CONSISTENCY", "linearizable"])?;
-        Ok(client)
+        connection.require(&["RAFT.CONSISTENCY", "linearizable"]).map(drop)
+    });
+    Endpoints {
+        addresses,
+        login,
+        timeout,
+        reply_timeout: timeout / ATTEMPTS,
+        follows_redirects: true,
+        handshake,
     }
 }
 
-fn members(client: &mut Client) -> Result<Vec<MemberStatus>, Failure> {
-    serde_json::from_str(&client.text(&["RAFT.STATUS"])?).map_err(Failure::because("cannot read the status"))
+fn members(connection: &mut Connection) -> io::Result<Vec<MemberStatus>> {
+    serde_json::from_slice(&connection.require(&["RAFT.STATUS"])?.bytes())
+        .map_err(|error| io::Error::new(ErrorKind::InvalidData, format!("cannot read the status: {error}")))
 }
 
 fn id(members: &[MemberStatus]) -> Option<String> {
     let mut ids = members.iter().filter_map(|member| member.node.as_ref()).map(|node| &node.cluster_id);
     ids.find(|id| !id.is_empty()).cloned()
-}
-
-/// Tries the members in turn, and follows redirects.
-struct Members<'a> {
-    cluster: &'a Cluster,
-    /// The index of the address in use.
-    current: usize,
-    /// The leader's address, after a redirect.
-    moved_to: Option<String>,
-}
-
-impl Endpoints for Members<'_> {
-    type Connection = Client;
-    type Error = Failure;
-
-    fn connect(&self) -> Result<Client, Failure> {
-        self.cluster.connect(self.moved_to.as_ref().unwrap_or(&self.cluster.addresses[self.current]))
-    }
-
-    fn is_fatal(error: &Failure) -> bool {
-        let text = error.to_string();
-        ["NOPERM", "WRONGPASS", "NOAUTH"].iter().any(|code| text.starts_with(code))
-    }
-
-    fn advance(&mut self, error: Option<&Failure>) {
-        self.moved_to = error.and_then(|error| redirect(error.to_string().strip_prefix("MOVED ")?));
-        self.current = (self.current + 1) % self.cluster.addresses.len();
-    }
-}
-
-/// A connection to the cluster that fails over between members.
-pub(super) struct Connection<'a>(Reconnecting<Members<'a>>);
-
-impl<'a> Connection<'a> {
-    /// Connects when it is first used.
-    pub(super) fn new(cluster: &'a Cluster) -> Self {
-        Self(Reconnecting::new(Members { cluster, current: 0, moved_to: None }, None))
-    }
-
-    /// The replies to commands that are safe to repeat. An error reply is a failure.
-    pub(super) fn ask(&mut self, pipeline: &Pipeline) -> Result<Vec<BytesFrame>, Failure> {
-        let replies = self.exchange(pipeline)?;
-        match replies.iter().find(|reply| matches!(reply, BytesFrame::Error(_))) {
-            Some(error) => Err(unexpected(error)),
-            None => Ok(replies),
-        }
-    }
-
-    /// Like `ask`, but returns non-transient error replies to the caller.
-    pub(super) fn exchange(&mut self, pipeline: &Pipeline) -> Result<Vec<BytesFrame>, Failure> {
-        self.retry(pipeline.count, |client| client.send(&pipeline.bytes))
-    }
-
-    /// Calls `send` and reads that many replies, until neither the connection nor a reply reports a transient failure.
-    pub(super) fn retry(
-        &mut self,
-        replies: usize,
-        mut send: impl FnMut(&mut Client) -> Result<(), Failure>,
-    ) -> Result<Vec<BytesFrame>, Failure> {
-        let timeout = self.0.endpoints.cluster.timeout;
-        let result = self.0.retry(timeout, None, |client, _| {
-            send(client)?;
-            (0..replies).map(|_| receive(client)).collect()
-        });
-        result.map_err(|error| match error {
-            RetryError::Fatal(failure) => failure,
-            RetryError::TimedOut(failure) => {
-                let timeout = conf::value::write_duration(timeout);
-                Failure::because(format!("the cluster was unavailable for {timeout}"))(failure)
-            }
-        })
-    }
-}
-
-/// Reads a reply, and turns a transient error reply into a failure.
-fn receive(client: &mut Client) -> Result<BytesFrame, Failure> {
-    match client.receive()? {
-        BytesFrame::Error(text) if text.split(' ').next().is_some_and(|code| TRANSIENT.contains(&code)) => {
-            Err(Failure::Failed(text.to_string()))
-        }
-        reply => Ok(reply),
-    }
-}
-
-/// The address in `slot host:port`, where an IPv6 address has no brackets.
-fn redirect(text: &str) -> Option<String> {
-    let (host, port) = text.split_once(' ')?.1.rsplit_once(':')?;
-    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
 #[cfg(test)]
@@ -168,24 +92,27 @@ mod tests {
         serve(move |command| Some(if command == "GET k" { reply.clone() } else { "+OK\r\n".into() }))
     }
 
-    fn get(addresses: Vec<String>, timeout: Duration) -> Result<Vec<BytesFrame>, String> {
-        let cluster = Cluster { addresses, login: Login::default(), timeout, id: None };
-        Connection::new(&cluster).ask(&Pipeline::of(&[b"GET", b"k"])).map_err(|error| error.to_string())
+    fn get(addresses: Vec<String>, timeout: Duration) -> Result<Vec<Value>, String> {
+        let mut client = Client::new(cluster(addresses, Login::default(), timeout, None));
+        ask(&mut client, &[vec!["GET".into(), "k".into()]]).map_err(|error| error.to_string())
     }
 
     #[test]
     fn a_retry_fails_over_and_follows_a_redirect() {
         let follower = node(&format!("-MOVED 1 {}", node(":7")));
         let addresses = vec![serve(|_| None), node("-CLUSTERDOWN x"), follower];
-        assert_eq!(get(addresses, TIMEOUT).unwrap(), [BytesFrame::Integer(7)]);
+        assert_eq!(get(addresses, TIMEOUT).unwrap(), [Value::Integer(7)]);
     }
 
     #[test]
     fn retries_stop_at_a_permanent_error_or_the_timeout() {
         let locked = serve(|_| Some("-NOAUTH x\r\n".into()));
-        assert_eq!(get(vec![locked, node(":7")], TIMEOUT).unwrap_err(), "NOAUTH x");
+        assert_eq!(
+            get(vec![locked.clone(), node(":7")], TIMEOUT).unwrap_err(),
+            format!("{locked}: NOAUTH x")
+        );
         assert_eq!(get(vec![node("-ERR x"), node(":7")], TIMEOUT).unwrap_err(), "ERR x");
         let error = get(vec![node("-BUSY x")], Duration::from_millis(90)).unwrap_err();
-        assert!(error.starts_with("the cluster was unavailable for 90ms: "), "{error}");
+        assert!(error.starts_with("unavailable for 90ms: "), "{error}");
     }
 }

@@ -8,24 +8,24 @@ use adapter::Spec;
 use adapter::command::Group;
 use adapter::command::arg::{is, parse_i64};
 use adapter::command::number::format_i64;
+use adapter_pager::{Content, Pager};
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::failure::Failure;
-use super::connection::{Connection, unexpected};
+use super::connection::{ask, unexpected};
 use super::sender::Sender;
 use super::source::borrowed;
 use super::target::Target;
-use crate::resp::client::Pipeline;
+use crate::resp::client::{Call, Client, Value};
 
 /// How far deadlines are moved, in milliseconds: 279 years.
 const SHIFT: i64 = 8_800_000_000_000;
 /// The number of bits in a [`KeyFilter`].
 const FILTER_BITS: usize = 1 << 26;
 /// The `COUNT` of scans.
-const PAGE: &[u8] = b"512";
+const PAGE: u64 = 512;
 
 /// What a deadline belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,14 +206,15 @@ impl Deferred {
         }
         sender.flush()?;
         let bar = indicatif::ProgressBar::new_spinner().with_message("Setting deadlines");
-        let mut connection = Connection::new(&target.cluster);
+        let mut client = Client::new(target.cluster.clone());
         for (database, _) in (0..=u8::MAX).zip(target.sizes()?).filter(|(_, size)| *size > 0) {
-            let mut scan = Scan { connection: &mut connection, sender: &mut *sender, database };
-            for owner in [Owner::Field, Owner::Key] {
-                let mut cursor = (owner == Owner::Key || self.has_fields).then(|| Bytes::from("0"));
-                while let Some(from) = cursor {
-                    let mut keys;
-                    (cursor, keys) = scan.keys(&from, owner)?;
+            client.database = database.into();
+            let mut scan = Scan { client: &mut client, sender: &mut *sender, database };
+            for owner in self.has_fields.then_some(Owner::Field).into_iter().chain([Owner::Key]) {
+                let mut pager = Pager::keys((owner == Owner::Field).then_some("hash"), PAGE);
+                while !pager.is_done() {
+                    let reply = scan.client.call(&pager.request())?;
+                    let mut keys = page(&mut pager, &reply)?;
                     keys.retain(|key| self.contains(key));
                     match owner {
                         Owner::Key => scan.restore_keys(&keys)?,
@@ -229,33 +230,19 @@ impl Deferred {
 }
 
 /// Reads the deadlines in a database and sends the commands that move them back.
-struct Scan<'a, 'c, 's> {
-    connection: &'a mut Connection<'c>,
+struct Scan<'a, 's> {
+    client: &'a mut Client,
     sender: &'a mut Sender<'s>,
     database: u8,
 }
 
-/// The next cursor, unless the scan has ended, and the names that were found.
-type Page = (Option<Bytes>, Vec<Bytes>);
-
-impl Scan<'_, '_, '_> {
-    /// Runs reads in the database.
-    fn ask(&mut self, add: impl FnOnce(&mut Pipeline)) -> Result<Vec<BytesFrame>, Failure> {
-        let mut pipeline = Pipeline::default();
-        pipeline.select(self.database);
-        add(&mut pipeline);
-        Ok(self.connection.ask(&pipeline)?.split_off(1))
-    }
-
-    fn keys(&mut self, cursor: &[u8], owner: Owner) -> Result<Page, Failure> {
-        let scan: [&[u8]; 6] = [b"SCAN", cursor, b"COUNT", PAGE, b"TYPE", b"hash"];
-        let scan = if owner == Owner::Field { &scan } else { &scan[..4] };
-        page(self.ask(|pipeline| pipeline.push(scan))?.remove(0))
+impl Scan<'_, '_> {
+    fn ask(&mut self, calls: impl Iterator<Item = Call>) -> Result<Vec<Value>, Failure> {
+        ask(self.client, &calls.collect::<Vec<_>>())
     }
 
     fn restore_keys(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
-        let deadlines =
-            self.ask(|pipeline| keys.iter().for_each(|key| pipeline.push(&[b"PEXPIRETIME", key])))?;
+        let deadlines = self.ask(keys.iter().map(|key| vec!["PEXPIRETIME".into(), key.clone()]))?;
         for (key, deadline) in keys.iter().zip(&deadlines) {
             if let Some(deadline) = original(Owner::Key, deadline)? {
                 self.sender.push(self.database, &[b"PEXPIREAT", key, &deadline])?;
@@ -267,18 +254,15 @@ impl Scan<'_, '_, '_> {
     fn restore_fields(&mut self, keys: Vec<Bytes>) -> Result<(), Failure> {
         // Hashes that are scanned together.
         const HASHES: usize = 64;
-        let mut open: Vec<_> = keys.into_iter().map(|key| (key, Bytes::from("0"))).collect();
+        let mut open: Vec<_> =
+            keys.into_iter().map(|key| (key.clone(), Pager::new(Content::Fields, key, PAGE))).collect();
         while !open.is_empty() {
             let scanned = open.split_off(open.len().saturating_sub(HASHES));
-            let pages = self.ask(|pipeline| {
-                for (key, cursor) in &scanned {
-                    pipeline.push(&[b"HSCAN", key, cursor, b"COUNT", PAGE, b"NOVALUES"]);
-                }
-            })?;
+            let pages = self.ask(scanned.iter().map(|(_, pager)| pager.request()))?;
             let mut found = Vec::new();
-            for ((key, _), reply) in scanned.into_iter().zip(pages) {
-                let (cursor, fields) = page(reply)?;
-                open.extend(cursor.map(|cursor| (key.clone(), cursor)));
+            for ((key, mut pager), reply) in scanned.into_iter().zip(&pages) {
+                let fields = page(&mut pager, reply)?;
+                open.extend((!pager.is_done()).then(|| (key.clone(), pager)));
                 found.extend((!fields.is_empty()).then_some((key, fields)));
             }
             self.restore_pages(&found)?;
@@ -287,15 +271,13 @@ impl Scan<'_, '_, '_> {
     }
 
     fn restore_pages(&mut self, pages: &[(Bytes, Vec<Bytes>)]) -> Result<(), Failure> {
-        let replies = self.ask(|pipeline| {
-            for (key, fields) in pages {
-                let count = fields.len().to_string();
-                let start: [&[u8]; 4] = [b"HPEXPIRETIME", key, b"FIELDS", count.as_bytes()];
-                pipeline.push(&[&start[..], &borrowed(fields)[..]].concat());
-            }
-        })?;
+        let replies = self.ask(pages.iter().map(|(key, fields)| {
+            let start =
+                ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), fields.len().to_string().into()];
+            [&start[..], fields].concat()
+        }))?;
         for ((key, fields), reply) in pages.iter().zip(&replies) {
-            let BytesFrame::Array(deadlines) = reply else { return Err(unexpected(reply)) };
+            let Value::Array(deadlines) = reply else { return Err(unexpected(reply)) };
             for (field, deadline) in fields.iter().zip(deadlines) {
                 if let Some(deadline) = original(Owner::Field, deadline)? {
                     self.sender
@@ -307,21 +289,13 @@ impl Scan<'_, '_, '_> {
     }
 }
 
-fn original(owner: Owner, reply: &BytesFrame) -> Result<Option<Bytes>, Failure> {
-    let BytesFrame::Integer(deadline) = reply else { return Err(unexpected(reply)) };
+fn original(owner: Owner, reply: &Value) -> Result<Option<Bytes>, Failure> {
+    let Value::Integer(deadline) = reply else { return Err(unexpected(reply)) };
     Ok(owner.unshift(*deadline).map(format_i64))
 }
 
-fn page(reply: BytesFrame) -> Result<Page, Failure> {
-    let BytesFrame::Array(parts) = &reply else { return Err(unexpected(&reply)) };
-    let [BytesFrame::BulkString(cursor), BytesFrame::Array(names)] = &parts[..] else {
-        return Err(unexpected(&reply));
-    };
-    let name = |name: &BytesFrame| match name {
-        BytesFrame::BulkString(name) => Ok(name.clone()),
-        other => Err(unexpected(other)),
-    };
-    Ok(((cursor != "0").then(|| cursor.clone()), names.iter().map(name).collect::<Result<_, _>>()?))
+fn page(pager: &mut Pager, reply: &Value) -> Result<Vec<Bytes>, Failure> {
+    pager.advance(reply).ok_or_else(|| unexpected(reply))
 }
 
 #[cfg(test)]

@@ -24,7 +24,6 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use indicatif::HumanBytes;
 use serde_json::json;
 
-use self::connection::Cluster;
 use self::source::Source;
 use self::survey::Survey;
 use self::target::Target;
@@ -95,7 +94,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     };
     let source = Source::open(&paths, options)?;
     let target = match args.get_one::<String>("to") {
-        Some(address) => Some(Target::inspect(Cluster::discover(address, Login::of(args)?, timeout)?)?),
+        Some(address) => Some(Target::inspect(connection::discover(address, Login::of(args)?, timeout)?)?),
         None => None,
     };
     let overwrites = args.get_flag("overwrite");

@@ -10,16 +10,15 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 
 use super::super::failure::Failure;
 use super::batch::{Batch, Builder, Footprint};
-use super::connection::{Cluster, Connection, unexpected};
-use crate::resp::client::Pipeline;
+use super::connection::unexpected;
+use crate::resp::client::{Client, Endpoints, Value};
 
 const CONNECTIONS: usize = 4;
 /// How long a session outlives an import that was killed, in seconds.
-const SESSION_TTL: &[u8] = b"86400";
+const SESSION_TTL: &str = "86400";
 /// The reply to a retry of a transaction that was applied, but whose replies were too large to keep.
 const APPLIED_BEFORE: &str = "ERR the command was done, once";
 
@@ -110,7 +109,7 @@ impl Sender<'_> {
 
 /// Calls `fill`, and returns when all that it has pushed is applied.
 pub(super) fn with_sender(
-    cluster: &Cluster,
+    cluster: &Endpoints,
     fill: impl FnOnce(&mut Sender<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let progress = &Progress::default();
@@ -138,16 +137,16 @@ pub(super) fn with_sender(
 }
 
 /// A connection with its `RAFT.ONCE` session.
-struct Session<'a> {
-    connection: Connection<'a>,
+struct Session {
+    client: Client,
     id: Bytes,
 }
 
-impl<'a> Session<'a> {
-    fn open(cluster: &'a Cluster) -> Result<Self, Failure> {
-        let mut connection = Connection::new(cluster);
-        match connection.ask(&Pipeline::of(&[b"RAFT.SESSION", b"OPEN", SESSION_TTL]))?.remove(0) {
-            BytesFrame::BulkString(id) => Ok(Self { connection, id }),
+impl Session {
+    fn open(cluster: &Endpoints) -> Result<Self, Failure> {
+        let mut client = Client::new(cluster.clone());
+        match client.call(&["RAFT.SESSION", "OPEN", SESSION_TTL])? {
+            Value::Text(id) => Ok(Self { client, id }),
             other => Err(unexpected(&other)),
         }
     }
@@ -160,7 +159,7 @@ impl<'a> Session<'a> {
             progress.update(|state| drop(state.unfinished.remove(&number)));
         }
         // A session that cannot be closed expires.
-        let _ = self.connection.ask(&Pipeline::of(&[b"RAFT.SESSION", b"CLOSE", &self.id]));
+        let _ = self.client.call(&[&b"RAFT.SESSION"[..], b"CLOSE", &self.id]);
     }
 
     fn apply(
@@ -170,29 +169,29 @@ impl<'a> Session<'a> {
         footprint: &Footprint,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let exec = Pipeline::of(&[b"RAFT.ONCE", &self.id, number.to_string().as_bytes(), b"EXEC"]);
+        let exec = ["RAFT.ONCE".into(), self.id.clone(), number.to_string().into(), "EXEC".into()];
         let mut is_cancelled = false;
-        let replies = self.connection.retry(batch.pipeline.count + 1, |client| {
-            client.send(&batch.pipeline.bytes)?;
+        let replies = self.client.exchange(batch.pipeline.count + 1, |connection| {
+            connection.send_encoded(&batch.pipeline.bytes)?;
             is_cancelled = progress.wait_for_turn(number, footprint).is_err();
             if is_cancelled {
-                return client.send(&Pipeline::of(&[b"DISCARD"]).bytes);
+                return connection.send(&[["DISCARD"]]);
             }
             progress.lock().has_written = true;
-            client.send(&exec.bytes)
+            connection.send(&[&exec])
         })?;
         if is_cancelled {
             return Err(Failure::Failed("cancelled".to_owned()));
         }
         let results = match replies.last() {
-            Some(BytesFrame::Array(results)) => &results[..],
-            Some(BytesFrame::Error(text)) if text.starts_with(APPLIED_BEFORE) => return Ok(()),
-            Some(BytesFrame::Error(_)) | None => &[],
+            Some(Value::Array(results)) => &results[..],
+            Some(Value::Error(text)) if text.starts_with(APPLIED_BEFORE) => return Ok(()),
+            Some(Value::Error(_)) | None => &[],
             Some(other) => return Err(unexpected(other)),
         };
         // The results start with the command after MULTI.
         let mut all = replies.iter().enumerate().chain((1..).zip(results));
-        match all.find(|(_, reply)| matches!(reply, BytesFrame::Error(_))) {
+        match all.find(|(_, reply)| matches!(reply, Value::Error(_))) {
             Some((index, error)) => Err(Failure::because(batch.describe(index))(unexpected(error))),
             None => Ok(()),
         }

@@ -93,7 +93,7 @@ fn check_limits(
     keys: &[&[u8]],
     limits: &Limits,
 ) -> Result<(), String> {
-    let Limits { databases, argument_bytes, cluster_version } = *limits;
+    let Limits { databases, argument_bytes } = *limits;
     if database >= databases {
         return Err(format!(
             "it is in database {database}, but the cluster has only {databases} databases; raise limits.databases"
@@ -110,13 +110,6 @@ fn check_limits(
     }
     if keys.iter().any(|key| key.starts_with(RESERVED)) {
         return Err(format!("keys that start with {} are reserved", shown(RESERVED)));
-    }
-    let needed = command::recent::required_version(spec, args);
-    if needed > cluster_version {
-        return Err(format!(
-            "it needs cluster version {needed}, but the cluster is at {cluster_version}; run `raft-proxy ctl version \
-             --finalize`"
-        ));
     }
     Ok(())
 }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::dialect::Dialect;
 use super::reader::{Piece, Reader};
-use super::server::{Call, Server};
+use super::server::Server;
 use crate::cli::Failure;
-use crate::resp::client::Value;
+use crate::resp::client::{Call, Value};
 
 /// The replies of `TYPE` for the keys that can be copied.
 pub(super) const TYPES: [&str; 8] =
@@ -53,26 +53,28 @@ fn ago(millis: &Value) -> Bytes {
 
 fn commands(key: &Bytes, piece: Piece<'_>) -> Vec<Call> {
     let call = |name: &'static str, rest: &[Bytes]| [&[name.into(), key.clone()], rest].concat();
-    let all = |values: &[Value]| values.iter().map(Value::bytes).collect::<Vec<_>>();
     match piece {
         Piece::Head(..) | Piece::End(-2) => vec![call("DEL", &[])],
         Piece::End(deadline @ 0..) => vec![call("PEXPIREAT", &[text(deadline)])],
         Piece::Bytes(0, bytes) => vec![call("SET", &[bytes])],
         Piece::Bytes(from, bytes) => vec![call("SETRANGE", &[text(from), bytes])],
         Piece::Elements(_, []) => Vec::new(),
-        Piece::Elements(0, elements) => vec![call("DEL", &[]), call("RPUSH", &all(elements))],
+        Piece::Elements(0, elements) => vec![call("DEL", &[]), call("RPUSH", elements)],
         Piece::Elements(from, elements) => {
-            vec![call("LTRIM", &[text(0), text(from - 1)]), call("RPUSH", &all(elements))]
+            vec![call("LTRIM", &[text(0), text(from - 1)]), call("RPUSH", elements)]
         }
-        Piece::Members(members) => vec![call("SADD", &all(members))],
-        Piece::Scores(pairs) => vec![call("ZADD", &pairs.iter().rev().map(Value::bytes).collect::<Vec<_>>())],
-        Piece::Fields(pairs) => vec![call("HSET", &all(pairs))],
+        Piece::Members(members) => vec![call("SADD", members)],
+        Piece::Scores(pairs) => vec![call("ZADD", &pairs.iter().rev().cloned().collect::<Vec<_>>())],
+        Piece::Fields(pairs) => vec![call("HSET", pairs)],
         Piece::FieldDeadline(field, at) => {
             vec![call("HPEXPIREAT", &[text(at.max(1)), text("FIELDS"), text(1), field.clone()])]
         }
         Piece::Json(document) if !document.is_empty() => vec![call("JSON.SET", &[text("$"), document])],
         Piece::Entry(entry) => match entry.items() {
-            [id, fields] => vec![call("XADD", &[vec![id.bytes()], all(fields.items())].concat())],
+            [id, fields] => vec![call(
+                "XADD",
+                &[id].into_iter().chain(fields.items()).map(Value::bytes).collect::<Vec<_>>(),
+            )],
             _ => Vec::new(),
         },
         Piece::Stream(info @ Value::Array(_)) => {

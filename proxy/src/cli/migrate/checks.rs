@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use adapter::command::follow::VERSION;
 use clap::ArgMatches;
 
 use super::fence::Fence;
@@ -86,13 +85,6 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
     databases(&mut report, migration, counts)?;
     if uses_psync {
         migration.sources.servers.iter_mut().try_for_each(|source| buffers(&report, source))?;
-        // A standalone node reports 0, and has every feature.
-        if (1..u64::from(VERSION)).contains(&target.number("raft_cluster_version")) {
-            report.fail(
-                "target",
-                format!("it needs cluster version {VERSION}: run raft-proxy ctl version --finalize"),
-            );
-        }
     } else if is_resumed {
         report.fail("target", "it follows the source; send it REPLICAOF NO ONE to copy with SCAN instead");
     }

@@ -120,7 +120,7 @@ pub(super) fn copy_again(migration: &mut Migration, different: &[Suspect]) -> Re
         let start = [
             "RAFT.FOLLOW".into(),
             "REPLACE".into(),
-            migration.target.database.to_string().into(),
+            migration.target.client.database.to_string().into(),
             key.clone(),
         ];
         let call: Vec<Bytes> = start.into_iter().chain(dumped.into_iter().flatten()).collect();

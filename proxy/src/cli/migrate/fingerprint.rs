@@ -80,7 +80,8 @@ impl Builder {
             Piece::Members(members) => members.iter().for_each(|member| self.add(member)),
             // Scores are printed in different ways, and adding 0 turns -0 into 0.
             Piece::Scores(pairs) => pairs.chunks_exact(2).for_each(|pair| {
-                self.add((&pair[0], pair[1].text().parse::<f64>().ok().map(|score| (score + 0.0).to_bits())));
+                let score = String::from_utf8_lossy(&pair[1]).parse::<f64>().ok();
+                self.add((&pair[0], score.map(|score| (score + 0.0).to_bits())));
             }),
             Piece::Fields(pairs) => pairs.chunks_exact(2).for_each(|pair| self.add(pair)),
             Piece::FieldDeadline(field, deadline) => self.add((field, deadline)),
@@ -140,8 +141,7 @@ mod tests {
     use super::*;
     use crate::cli::migrate::mock::REDIS;
     use crate::cli::migrate::reader::{PAGE_BYTES, PAGE_ELEMENTS};
-    use crate::cli::migrate::server::Call;
-    use crate::resp::client::Value;
+    use crate::resp::client::{Call, Value};
 
     fn value(reply: Reply) -> Value {
         match reply {

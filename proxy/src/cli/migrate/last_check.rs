@@ -5,6 +5,8 @@
 
 use std::time::Instant;
 
+use adapter_pager::Pager;
+
 use super::Migration;
 use super::compare::{self, Suspect, Unsettled};
 use crate::cli::Failure;
@@ -72,14 +74,13 @@ impl LastCheck {
         let (now, mut sets) = (vector_writes(migration)?, Vec::new());
         for place in migration.places()?.into_iter().filter(|place| before[place.source] != now[place.source])
         {
-            let mut cursor = Some("0".to_owned());
-            while let Some(at) = cursor {
+            let mut pager = Pager::keys(Some("vectorset"), 10_000);
+            while !pager.is_done() {
                 if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                     println!("The pause is too short to find the vector sets: {VECTOR_ADVICE}.");
                     return Ok(None);
                 }
-                let mut keys;
-                (keys, cursor) = migration.at(place).0.scan(&at, &["COUNT", "10000", "TYPE", "vectorset"])?;
+                let mut keys = migration.at(place).0.scan(&mut pager)?;
                 keys.retain(|key| migration.selected.selection.selects(key));
                 sets.extend(keys.into_iter().map(|key| Suspect::new(place, key)));
             }

@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`server`] | a connection that survives failovers |
+//! | [`server`] | the commands that are sent to a source or the target |
 //! | [`sources`], [`dialect`] | the primaries that hold the data, and the commands that they have |
 //! | [`selected`], [`walk`] | the keys that are copied |
 //! | [`reader`] | reads keys with the commands of their types |
@@ -131,16 +131,18 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let selected = selected::Selected::new(super::selection::of(args).map_err(Failure::Usage)?);
     let seed = Server::connect(texts("from"), source_login(args)?, timeout)?;
     let Login { user, password, tls } = Login::of(args)?;
-    let target = Server::connect(
+    let mut target = Server::connect(
         texts("to"),
         Login::new(user.unwrap_or_default(), password.unwrap_or_default(), tls),
         timeout,
     )?;
+    // Its followers may redirect to the leader.
+    target.client.endpoints.follows_redirects = true;
     let mut sources = Sources::discover(seed)?;
     let mut migration = Migration {
         dialect: dialect::Dialect::probe(&mut sources.servers[0])?,
         sources,
-        target: target.following_redirects(),
+        target,
         selected,
         timeout,
     };

@@ -1,11 +1,13 @@
 //! Reads keys in pages with the ordinary commands of their types, on which servers with different encodings agree.
 
+use adapter::rdb::shown;
+use adapter_pager::{Content, Pager};
 use bytes::Bytes;
 
 use super::dialect::Dialect;
-use super::server::{Call, Server, keyed};
+use super::server::{Server, keyed};
 use crate::cli::Failure;
-use crate::resp::client::Value;
+use crate::resp::client::{Call, Value};
 
 pub(super) const PAGE_ELEMENTS: usize = 256;
 pub(super) const PAGE_BYTES: usize = 128 * 1024;
@@ -17,12 +19,12 @@ pub(super) enum Piece<'a> {
     /// A page of a string, and its offset.
     Bytes(usize, Bytes),
     /// A page of a list, and its index.
-    Elements(usize, &'a [Value]),
-    Members(&'a [Value]),
+    Elements(usize, &'a [Bytes]),
+    Members(&'a [Bytes]),
     /// Members and their scores, in turn.
-    Scores(&'a [Value]),
+    Scores(&'a [Bytes]),
     /// Fields and their values, in turn.
-    Fields(&'a [Value]),
+    Fields(&'a [Bytes]),
     FieldDeadline(&'a Bytes, i64),
     /// An item of `XRANGE`.
     Entry(&'a Value),
@@ -48,12 +50,10 @@ pub(super) enum Piece<'a> {
 /// One read of a key.
 enum Page {
     Head,
-    Bytes(usize),
+    /// Of a string, a list, a hash, a set or a sorted set.
+    Content(Pager),
     /// Kvrocks has a type for these strings, which only `GET` reads.
     Bitmap,
-    Elements(usize),
-    /// The command, and its cursor.
-    Scan(&'static str, String),
     FieldDeadlines(Vec<Bytes>),
     /// From this id.
     Entries(String),
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
             let (Some(page), Some(replies)) = (reading.pages.pop(), rest.split_off(..calls.len())) else {
                 continue;
             };
-            reading.absorb(page, replies, &mut |piece| sink(index, piece));
+            reading.absorb(page, replies, &mut |piece| sink(index, piece))?;
             if reading.pages.is_empty() {
                 sink(index, Piece::End(reading.deadline));
             }
@@ -125,9 +125,6 @@ impl<'a> Reader<'a> {
 impl Reading<'_> {
     fn calls(&self) -> Vec<Call> {
         let (key, count) = (self.key, &*PAGE_ELEMENTS.to_string());
-        let range = |name, from: usize, len: usize| {
-            keyed(name, key, &[&from.to_string(), &(from + len - 1).to_string()])
-        };
         let xinfo = |what: &'static str| vec!["XINFO".into(), what.into(), key.clone()];
         let named = |command, name: &Bytes, rest: &[&str]| {
             let mut call = keyed(command, key, rest);
@@ -137,10 +134,8 @@ impl Reading<'_> {
         let Some(page) = self.pages.last() else { return Vec::new() };
         match page {
             Page::Head => vec![keyed("TYPE", key, &[]), keyed(self.dialect.deadline_command(), key, &[])],
-            Page::Bytes(from) => vec![range("GETRANGE", *from, PAGE_BYTES)],
+            Page::Content(pager) => vec![pager.request()],
             Page::Bitmap => vec![keyed("GET", key, &[])],
-            Page::Elements(from) => vec![range("LRANGE", *from, PAGE_ELEMENTS)],
-            Page::Scan(command, cursor) => vec![keyed(command, key, &[cursor, "COUNT", count])],
             Page::FieldDeadlines(fields) => vec![
                 [keyed("HPEXPIRETIME", key, &["FIELDS", &fields.len().to_string()]), fields.clone()].concat(),
             ],
@@ -161,7 +156,12 @@ impl Reading<'_> {
     }
 
     /// Takes the replies to a page, and queues the pages that follow from them.
-    fn absorb(&mut self, page: Page, replies: &[Value], sink: &mut dyn FnMut(Piece<'_>)) {
+    fn absorb(
+        &mut self,
+        page: Page,
+        replies: &[Value],
+        sink: &mut dyn FnMut(Piece<'_>),
+    ) -> Result<(), Failure> {
         let (reply, items, pages) = (&replies[0], replies[0].items(), &mut self.pages);
         let mut properties = |names: &[&'static str]| {
             names.iter().for_each(|name| sink(Piece::Property(name, reply.field(name))))
@@ -171,37 +171,13 @@ impl Reading<'_> {
                 let kind = reply.text();
                 self.deadline = self.dialect.deadline(&replies[1]);
                 sink(Piece::Head(if kind == "bitmap" { "string" } else { &kind }, self.deadline));
-                pages.extend(first_page(&kind));
+                pages.extend(first_page(&kind, self.key));
             }
-            Page::Bytes(from) if from > 0 && reply.bytes().is_empty() => {}
-            Page::Bytes(from) => {
-                sink(Piece::Bytes(from, reply.bytes()));
-                pages.extend((reply.bytes().len() == PAGE_BYTES).then_some(Page::Bytes(from + PAGE_BYTES)));
-            }
+            Page::Content(pager) => self.absorb_content(pager, reply, sink)?,
             Page::Bitmap => {
                 let all = reply.bytes();
                 for from in (0..all.len().max(1)).step_by(PAGE_BYTES) {
                     sink(Piece::Bytes(from, all.slice(from..all.len().min(from + PAGE_BYTES))));
-                }
-            }
-            Page::Elements(from) => {
-                sink(Piece::Elements(from, items));
-                pages.extend((items.len() == PAGE_ELEMENTS).then_some(Page::Elements(from + PAGE_ELEMENTS)));
-            }
-            Page::Scan(command, _) => {
-                let [cursor, Value::Array(found)] = items else { return };
-                pages.extend((cursor.text() != "0").then(|| Page::Scan(command, cursor.text())));
-                match command {
-                    _ if found.is_empty() => {}
-                    "SSCAN" => sink(Piece::Members(found)),
-                    "ZSCAN" => sink(Piece::Scores(found)),
-                    _ => {
-                        sink(Piece::Fields(found));
-                        let fields = found.iter().step_by(2).map(Value::bytes);
-                        pages.extend(
-                            self.dialect.has_field_ttls.then(|| Page::FieldDeadlines(fields.collect())),
-                        );
-                    }
                 }
             }
             Page::FieldDeadlines(fields) => {
@@ -250,17 +226,58 @@ impl Reading<'_> {
             }
             Page::Filter => sink(Piece::Filter(reply.bytes())),
         }
+        Ok(())
+    }
+
+    fn absorb_content(
+        &mut self,
+        mut pager: Pager,
+        reply: &Value,
+        sink: &mut dyn FnMut(Piece<'_>),
+    ) -> Result<(), Failure> {
+        let (content, from) = (pager.content(), pager.position() as usize);
+        let page = match pager.advance(reply) {
+            Some(page) => {
+                self.pages.extend((!pager.is_done()).then_some(Page::Content(pager)));
+                page
+            }
+            // The key has changed since its type was read. Kvrocks also returns null past the end of a string.
+            None if matches!(reply, Value::Error(_) | Value::Null) => Vec::new(),
+            None => {
+                return Err(Failure::Failed(format!(
+                    "unexpected reply for the content of key {}",
+                    shown(self.key)
+                )));
+            }
+        };
+        match (content, page.first()) {
+            (Content::String, bytes) if from == 0 || bytes.is_some_and(|bytes| !bytes.is_empty()) => {
+                sink(Piece::Bytes(from, bytes.cloned().unwrap_or_default()));
+            }
+            (Content::List, _) => sink(Piece::Elements(from, &page)),
+            (Content::Set, Some(_)) => sink(Piece::Members(&page)),
+            (Content::SortedSet, Some(_)) => sink(Piece::Scores(&page)),
+            (Content::Hash, Some(_)) => {
+                sink(Piece::Fields(&page));
+                let fields = page.into_iter().step_by(2);
+                self.pages
+                    .extend(self.dialect.has_field_ttls.then(|| Page::FieldDeadlines(fields.collect())));
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 
-fn first_page(kind: &str) -> Option<Page> {
+fn first_page(kind: &str, key: &Bytes) -> Option<Page> {
+    let paged = |content, size: usize| Page::Content(Pager::new(content, key.clone(), size as u64));
     Some(match kind {
-        "string" => Page::Bytes(0),
+        "string" => paged(Content::String, PAGE_BYTES),
         "bitmap" => Page::Bitmap,
-        "list" => Page::Elements(0),
-        "hash" => Page::Scan("HSCAN", "0".to_owned()),
-        "set" => Page::Scan("SSCAN", "0".to_owned()),
-        "zset" => Page::Scan("ZSCAN", "0".to_owned()),
+        "list" => paged(Content::List, PAGE_ELEMENTS),
+        "hash" => paged(Content::Hash, PAGE_ELEMENTS),
+        "set" => paged(Content::Set, PAGE_ELEMENTS),
+        "zset" => paged(Content::SortedSet, PAGE_ELEMENTS),
         "stream" => Page::Entries("-".to_owned()),
         "ReJSON-RL" => Page::Json,
         "vectorset" => Page::VectorSet,

@@ -25,7 +25,7 @@ pub(super) fn follows(target: &Info, sources: &Sources) -> bool {
 /// Starts following. A link that is up is not disturbed.
 pub(super) fn start(migration: &mut Migration) -> Result<(), Failure> {
     let servers = &migration.sources.servers;
-    let login = servers[0].login();
+    let login = &servers[0].client.endpoints.login;
     let [user, password] = [&login.user, &login.password].map(|text| text.as_deref().unwrap_or_default());
     let mut call = vec!["RAFT.FOLLOW", "AUTH", user, password];
     call.extend(login.tls.as_ref().map(|_| "TLS"));
@@ -125,7 +125,7 @@ pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
             Progress::Behind(bytes) => println!("Lag: {bytes} bytes"),
         }
         if is_cut_off(&target) {
-            migration.target.fail_over();
+            migration.target.client.fail_over();
         }
         if !matches!(progress, Progress::Down(_)) {
             working = Instant::now();

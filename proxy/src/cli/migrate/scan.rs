@@ -7,10 +7,10 @@ use clap::ArgMatches;
 
 use super::checks::Plan;
 use super::dialect::Dialect;
-use super::server::{Call, Server, keyed};
+use super::server::{Server, keyed};
 use super::{Migration, by_type, compare, confirm, sources};
 use crate::cli::Failure;
-use crate::resp::client::Value;
+use crate::resp::client::{Call, Value};
 
 pub(super) const CAVEAT: &str = "This is not a snapshot: writes and deletions during the copy may be lost, keys are read \
                                  at different times, and a transaction may be copied in part. The copy is exact only if \

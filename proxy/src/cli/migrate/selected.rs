@@ -8,8 +8,9 @@ use adapter::rdb::shown;
 use bytes::Bytes;
 
 use super::by_type;
-use super::server::{Call, Server, keyed};
+use super::server::{Server, keyed};
 use crate::cli::Failure;
+use crate::resp::client::Call;
 
 pub(super) struct Selected {
     pub(super) selection: Selection,
@@ -70,7 +71,7 @@ impl Selected {
                 format!(
                     "key {} of database {} has the type {}",
                     shown(&key),
-                    source.database,
+                    source.client.database,
                     kind.escape_debug()
                 )
             };
@@ -84,7 +85,7 @@ impl Selected {
                     "{}, which cannot be copied from this source; --skip-unsupported leaves it out",
                     text()
                 )));
-            } else if self.reported.insert((source.database, key.clone())) {
+            } else if self.reported.insert((source.client.database, key.clone())) {
                 println!("Skipped: {}", text());
             }
         }

@@ -3,6 +3,7 @@
 use std::io::{BufReader, BufWriter, Seek, Write};
 
 use adapter::aof;
+use adapter_pager::Pager;
 use bytes::Bytes;
 
 use super::Migration;
@@ -24,7 +25,8 @@ impl Migration {
     /// Selects a database on its source and on the target, and returns the two.
     pub(super) fn at(&mut self, place: Place) -> (&mut Server, &mut Server) {
         let source = &mut self.sources.servers[place.source];
-        (source.database, self.target.database) = (place.database, self.selected.target(place.database));
+        (source.client.database, self.target.client.database) =
+            (place.database, self.selected.target(place.database));
         (source, &mut self.target)
     }
 
@@ -71,12 +73,11 @@ impl Migration {
         place: Place,
         mut each: impl FnMut(&mut Self, Place, Vec<Bytes>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let mut cursor = Some("0".to_owned());
-        while let Some(at) = cursor {
+        let mut pager = Pager::keys(None, 256);
+        while !pager.is_done() {
             let source = &mut self.sources.servers[place.source];
-            source.database = place.database;
-            let found;
-            (found, cursor) = source.scan(&at, &["COUNT", "256"])?;
+            source.client.database = place.database;
+            let found = source.scan(&mut pager)?;
             let keys = self.selected.filter(source, found)?;
             if !keys.is_empty() {
                 each(self, place, keys)?;

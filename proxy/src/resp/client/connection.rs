@@ -10,6 +10,21 @@ use super::value::{Value, read_value};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const BUFFER_BYTES: usize = 64 * 1024;
+/// The starts of the errors after which the same request may succeed later or elsewhere.
+const TRANSIENT: [&str; 8] = [
+    "BUSY ",
+    "CLUSTERDOWN ",
+    "LOADING ",
+    "NOCLUSTER ",
+    "STALE ",
+    "TIMEOUT ",
+    "TRYAGAIN ",
+    "ERR max number of clients",
+];
+
+pub(super) fn is_transient(error: &str) -> bool {
+    TRANSIENT.iter().any(|start| error.starts_with(start))
+}
 
 /// Credentials and TLS settings.
 #[derive(Clone, Default)]
@@ -71,7 +86,8 @@ impl Connection {
         {
             // The error for an unknown command quotes the arguments.
             let error = error.split(", with args").next().unwrap_or_default();
-            return Err(io::Error::new(ErrorKind::PermissionDenied, format!("AUTH failed: {error}")));
+            let kind = if is_transient(error) { ErrorKind::Other } else { ErrorKind::PermissionDenied };
+            return Err(io::Error::new(kind, format!("AUTH failed: {error}")));
         }
         Ok(connection)
     }
@@ -104,21 +120,32 @@ impl Connection {
         self.receive()
     }
 
+    /// Like `call`, but an error reply is an error. A lack of permission is [`ErrorKind::PermissionDenied`].
+    pub(crate) fn require(&mut self, args: &[&str]) -> io::Result<Value> {
+        match self.call(args)? {
+            Value::Error(error) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
+                Err(io::Error::new(ErrorKind::PermissionDenied, error))
+            }
+            Value::Error(error) => Err(io::Error::other(error)),
+            reply => Ok(reply),
+        }
+    }
+
     /// Sends commands in one write.
     pub(crate) fn send<A: AsRef<[u8]>>(&mut self, commands: &[impl AsRef<[A]>]) -> io::Result<()> {
         self.send_encoded(&Pipeline::of_all(commands).bytes)
     }
 
     pub(crate) fn send_encoded(&mut self, request: &[u8]) -> io::Result<()> {
-        self.stream.get_mut().write_all(request)?;
-        self.stream.get_mut().flush()
+        let stream = self.stream.get_mut();
+        stream
+            .write_all(request)
+            .and_then(|()| stream.flush())
+            .map_err(timeout("timed out sending a request"))
     }
 
     pub(crate) fn receive(&mut self) -> io::Result<Value> {
-        read_value(&mut self.stream, 0).map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "timed out waiting for a reply"),
-            _ => error,
-        })
+        read_value(&mut self.stream, 0).map_err(timeout("timed out waiting for a reply"))
     }
 
     pub(crate) fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
@@ -128,6 +155,17 @@ impl Connection {
     /// Reads the bytes that follow the last reply.
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.stream.read(buffer)
+    }
+}
+
+/// Replaces the system's misleading message for a timeout.
+fn timeout(message: &'static str) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| {
+        if error.kind() == ErrorKind::WouldBlock {
+            io::Error::new(ErrorKind::TimedOut, message)
+        } else {
+            error
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 //! | [`connection`] | connecting, TLS, authentication and timeouts |
 //! | [`pipeline`] | encoding commands |
 //! | [`value`] | parsing replies |
-//! | [`reconnect`] | retries with failover between addresses |
+//! | [`reconnect`] | the client that reconnects, fails over and repeats its commands |
 
 mod connection;
 #[cfg(test)]
@@ -16,5 +16,5 @@ mod value;
 
 pub(crate) use connection::{Connection, Login};
 pub(crate) use pipeline::{Pipeline, put_argument};
-pub(crate) use reconnect::{Endpoints, Reconnecting, RetryError};
+pub(crate) use reconnect::{Call, Client, ClientError, Endpoints};
 pub(crate) use value::{Value, closed, read_line, read_value};

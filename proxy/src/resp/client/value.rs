@@ -46,6 +46,16 @@ impl Value {
     }
 }
 
+impl adapter_pager::Reply for Value {
+    fn string(&self) -> Option<&Bytes> {
+        if let Self::Text(bytes) = self { Some(bytes) } else { None }
+    }
+
+    fn array(&self) -> Option<&[Self]> {
+        if let Self::Array(items) = self { Some(items) } else { None }
+    }
+}
+
 /// Reads the next line that is not empty. A source sends empty ones while it prepares its snapshot.
 pub(crate) fn read_line(input: &mut impl BufRead) -> io::Result<String> {
     let mut line = Vec::new();

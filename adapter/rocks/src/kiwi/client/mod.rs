@@ -11,5 +11,5 @@ mod request;
 pub(super) use error::RequestError;
 pub(super) use limits::{SAFE_ARGS, SAFE_BYTES};
 pub(super) use pool::{Client, Target};
-pub(super) use reply::{bulk, numbers, scanned, strings};
+pub(super) use reply::{bulk, numbers};
 pub(super) use request::{Request, RequestPacker};

@@ -1,5 +1,6 @@
 //! Requests to Kiwi.
 
+use adapter_pager::Pager;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::limits::{SAFE_ARGS, SAFE_BYTES};
@@ -18,6 +19,11 @@ impl Request {
         let mut request = Self::default();
         args.iter().for_each(|arg| request.push(arg));
         request
+    }
+
+    /// The request for a pager's next page.
+    pub(crate) fn page(pager: &Pager) -> Self {
+        Self::new(&pager.request().iter().map(|arg| &arg[..]).collect::<Vec<_>>())
     }
 
     /// Adds an argument.

@@ -2,17 +2,23 @@
 
 use adapter_api::keyspace::Kind;
 use adapter_api::{ImportError, RESERVED};
+use adapter_pager::Pager;
 use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use super::KINDS;
-use super::scan::{ReadError, Scanner, import_error, unreadable};
-use crate::kiwi::client::{Request, bulk, scanned};
+use super::scan::{ReadError, SHRINK, Scanner, import_error, unreadable};
+use crate::kiwi::client::{Request, bulk};
 
 /// Keys per SCAN call, at first.
-const SCAN_KEYS: usize = 1000;
+const SCAN_KEYS: u64 = 1000;
 /// The keys that a live copy reads, or verifies, in one go.
 pub(super) const PAGE_KEYS: usize = 4000;
+
+/// Starts a scan of all keys, or of those of one type.
+pub(super) fn all_keys(kind: Option<Kind>) -> Pager {
+    Pager::keys(kind.map(Kind::name), SCAN_KEYS)
+}
 
 impl Scanner {
     /// Runs `task` for each client key of these types, up to `at_once` at a time, and passes the results to `collect`.
@@ -29,9 +35,9 @@ impl Scanner {
     {
         let (mut running, mut reserved) = (JoinSet::new(), Vec::new());
         for &kind in kinds {
-            let mut cursor = Some(b"0".to_vec());
-            while let Some(from) = cursor {
-                let (next, mut keys) = self.scan(&from, Some(kind)).await?;
+            let mut pager = all_keys(Some(kind));
+            while !pager.is_done() {
+                let mut keys = self.scan(&mut pager).await?;
                 reserved.extend(keys.extract_if(.., |key| key.starts_with(RESERVED)));
                 for key in keys {
                     if running.len() >= at_once
@@ -41,7 +47,6 @@ impl Scanner {
                     }
                     running.spawn(task(self.clone(), kind, key));
                 }
-                cursor = Some(next).filter(|next| next != b"0");
             }
         }
         while let Some(done) = running.join_next().await {
@@ -50,13 +55,11 @@ impl Scanner {
         Ok(reserved)
     }
 
-    /// The next distinct client keys. Advances the cursor, to `None` after the last page.
-    pub(super) async fn next_page(&self, cursor: &mut Option<Vec<u8>>) -> Result<Vec<Bytes>, ImportError> {
+    /// The next distinct client keys.
+    pub(super) async fn next_page(&self, pager: &mut Pager) -> Result<Vec<Bytes>, ImportError> {
         let mut page = Vec::new();
-        while let Some(from) = cursor.take_if(|_| page.len() < PAGE_KEYS) {
-            let (next, keys) = self.scan(&from, None).await?;
-            page.extend(keys.into_iter().filter(|key| !key.starts_with(RESERVED)));
-            *cursor = Some(next).filter(|next| next != b"0");
+        while !pager.is_done() && page.len() < PAGE_KEYS {
+            page.extend(self.scan(pager).await?.into_iter().filter(|key| !key.starts_with(RESERVED)));
         }
         page.sort_unstable();
         page.dedup();
@@ -76,25 +79,17 @@ impl Scanner {
         }
     }
 
-    /// The next cursor and the next keys.
-    async fn scan(&self, cursor: &[u8], kind: Option<Kind>) -> Result<(Vec<u8>, Vec<Bytes>), ImportError> {
-        let mut count = SCAN_KEYS;
+    /// The keys of one reply.
+    async fn scan(&self, pager: &mut Pager) -> Result<Vec<Bytes>, ImportError> {
+        let unanswered = |how| ImportError::Unreachable(format!("it does not answer SCAN {how}"));
+        pager.page_size = SCAN_KEYS;
         loop {
-            let mut request = Request::new(&[b"SCAN", cursor, b"COUNT", count.to_string().as_bytes()]);
-            if let Some(kind) = kind {
-                request.push(b"TYPE");
-                request.push(kind.name().as_bytes());
-            }
-            match self.ask(b"", request).await {
-                Ok(reply) => {
-                    return scanned(reply).ok_or_else(|| {
-                        ImportError::Unreachable("it does not answer SCAN as Kiwi does".to_owned())
-                    });
+            match self.page(b"", pager).await {
+                Ok(keys) => return keys.ok_or_else(|| unanswered("as Kiwi does")),
+                Err(ReadError::Truncated) if pager.page_size > 1 => {
+                    pager.page_size = (pager.page_size / SHRINK).max(1)
                 }
-                Err(ReadError::Truncated) if count > 1 => count /= 8.min(count),
-                Err(ReadError::Truncated) => {
-                    return Err(ImportError::Unreachable("it does not answer SCAN in time".to_owned()));
-                }
+                Err(ReadError::Truncated) => return Err(unanswered("in time")),
                 Err(ReadError::Other(error)) => return Err(error),
             }
         }
@@ -102,24 +97,20 @@ impl Scanner {
 
     /// The number of keys of one type, or of all.
     pub(super) async fn count(&self, kind: Option<Kind>) -> Result<u64, ImportError> {
-        let (mut count, mut cursor) = (0, b"0".to_vec());
-        loop {
-            let (next, keys) = self.scan(&cursor, kind).await?;
-            count += keys.iter().filter(|key| !key.starts_with(RESERVED)).count() as u64;
-            if next == b"0" {
-                return Ok(count);
-            }
-            cursor = next;
+        let (mut count, mut pager) = (0, all_keys(kind));
+        while !pager.is_done() {
+            count +=
+                self.scan(&mut pager).await?.iter().filter(|key| !key.starts_with(RESERVED)).count() as u64;
         }
+        Ok(count)
     }
 
     /// An error for each key of an unsupported type.
     pub(super) async fn unsupported_keys(&self) -> Result<Vec<ImportError>, ImportError> {
-        let (mut cursor, mut found) = (b"0".to_vec(), Vec::new());
-        loop {
-            let (next, keys) = self.scan(&cursor, None).await?;
+        let (mut pager, mut found) = (all_keys(None), Vec::new());
+        while !pager.is_done() {
             let mut asking = JoinSet::new();
-            for key in keys {
+            for key in self.scan(&mut pager).await? {
                 let scanner = self.clone();
                 asking.spawn(async move { scanner.kind(&key).await });
             }
@@ -127,10 +118,7 @@ impl Scanner {
                 let ImportError::Unreadable { .. } = error else { return Err(error) };
                 found.push(error);
             }
-            if next == b"0" {
-                return Ok(found);
-            }
-            cursor = next;
         }
+        Ok(found)
     }
 }

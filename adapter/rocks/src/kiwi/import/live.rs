@@ -17,6 +17,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::keys::all_keys;
 use super::named::{Findings, NamedReader, Purpose};
 use super::relay::Notes;
 use super::scan::Scanner;
@@ -88,9 +89,9 @@ pub(super) struct LiveCopy<'a> {
 
 impl LiveCopy<'_> {
     async fn all_keys(&mut self) -> Result<(), ImportError> {
-        let mut cursor = Some(b"0".to_vec());
-        while cursor.is_some() {
-            let keys = self.reader.scanner.next_page(&mut cursor).await?;
+        let mut pager = all_keys(None);
+        while !pager.is_done() {
+            let keys = self.reader.scanner.next_page(&mut pager).await?;
             self.copy(keys).await?;
             failpoint::reached("adoption-copying");
             self.limit_notes().await?;

@@ -7,13 +7,14 @@ use adapter_api::ImportError;
 use adapter_api::clock::unix_ms;
 use adapter_api::keyspace::Kind;
 use adapter_commands::command::adoption::Op;
+use adapter_pager::{Content, Pager};
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::kiwi::client::{Client, Request, RequestError, bulk};
+use crate::kiwi::client::{Client, Request, RequestError};
 use crate::kiwi::progress::Progress;
 
 /// A reply that is incomplete after this long is treated as truncated.
@@ -88,6 +89,12 @@ impl Scanner {
         }
     }
 
+    /// The next page, unless the reply is none. After an error the pager has not moved.
+    pub(super) async fn page(&self, key: &[u8], pager: &mut Pager) -> Result<Option<Vec<Bytes>>, ReadError> {
+        let reply = self.ask(key, Request::page(pager)).await?;
+        Ok(pager.advance(&reply))
+    }
+
     /// Sends a command with an integer reply.
     pub(super) async fn number(&self, command: &str, key: &[u8]) -> Result<i64, ImportError> {
         let reply = self.ask(key, Request::new(&[command.as_bytes(), key])).await;
@@ -160,20 +167,18 @@ impl Scanner {
         }
         let _turn = if len > LONG_STRING { Some(self.costly_page.lock().await) } else { None };
         let (mut page, safe) = (len.min(self.page_bytes(len > LONG_STRING) as u64), self.page_bytes(false));
-        let mut start = 0;
+        let (mut pager, mut start) = (Pager::new(Content::String, key.clone(), page), 0);
         while start < len {
-            let end = len.min(start + page);
-            let range = [start, end - 1].map(|number| number.to_string());
-            let request = Request::new(&[b"GETRANGE", key, range[0].as_bytes(), range[1].as_bytes()]);
-            let reply = match self.ask(key, request).await {
+            pager.page_size = page.min(len - start);
+            let reply = match self.page(key, &mut pager).await {
                 Err(ReadError::Truncated) if page > safe as u64 => {
                     page /= SHRINK;
                     continue;
                 }
                 reply => reply.map_err(|error| import_error(key, error))?,
             };
-            let bytes =
-                bulk(reply).filter(|bytes| bytes.len() as u64 == end - start).ok_or_else(|| changed(key))?;
+            let bytes = reply.and_then(|mut page| page.pop()).filter(|_| !pager.is_done());
+            let bytes = bytes.ok_or_else(|| changed(key))?;
             for piece in bytes.chunks(safe) {
                 self.note(piece.len());
                 send(pieces, Op::Piece(key.clone(), start, bytes.slice_ref(piece))).await?;

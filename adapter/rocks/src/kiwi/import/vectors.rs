@@ -2,12 +2,13 @@
 
 use adapter_api::{ImportError, Op};
 use adapter_commands::command::vector::{MAX_DIMENSION, math};
+use adapter_pager::Reply;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
-use crate::kiwi::client::{Request, numbers, strings};
+use crate::kiwi::client::{Request, numbers};
 
 /// Elements that are read concurrently: one of Kiwi's batches.
 const AT_ONCE: usize = 100;
@@ -34,7 +35,7 @@ impl Scanner {
             }
             reply => reply.map_err(|error| import_error(key, error))?,
         };
-        strings(reply).filter(|names| names.len() as u64 == len).ok_or_else(|| changed(key))
+        reply.strings().filter(|names| names.len() as u64 == len).ok_or_else(|| changed(key))
     }
 
     /// Sends all elements of a vector set.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::fingerprint::KeyContent;
-use super::keys::PAGE_KEYS;
+use super::keys::{PAGE_KEYS, all_keys};
 use super::live::{LiveCopy, QUEUED_CHUNKS, written_directly};
 use super::named::Purpose;
 use crate::embedded::keyspace::view::View;
@@ -52,9 +52,9 @@ impl LiveCopy<'_> {
 
     /// Finds the keys that only Kiwi has.
     pub(super) async fn verify_names(&mut self) -> Result<(), ImportError> {
-        let mut cursor = Some(b"0".to_vec());
-        while cursor.is_some() {
-            let keys = self.reader.scanner.next_page(&mut cursor).await?;
+        let mut pager = all_keys(None);
+        while !pager.is_done() {
+            let keys = self.reader.scanner.next_page(&mut pager).await?;
             let metas: Vec<_> = self.read_index(|index| keys.iter().map(|key| index.meta(key)).collect())?;
             for (key, meta) in keys.into_iter().zip(metas) {
                 self.reader.scanner.note_key();
