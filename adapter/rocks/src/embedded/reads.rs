@@ -3,7 +3,7 @@
 use adapter_api::error::Stop;
 use adapter_api::keyspace::Keyspace;
 use adapter_api::slow_reads::{self, Attempt};
-use adapter_api::{ReadCall, ReadOutcome, Reply};
+use adapter_api::{ReadCall, ReadOutcome, Reply, blocking};
 use adapter_commands::command::effort::computes_long;
 use adapter_commands::command::random::fresh_seed;
 use adapter_commands::command::{self, Flags, Group, ReadBudget};
@@ -15,7 +15,6 @@ use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::remote::RemoteValues;
-use adapter_api::blocking;
 
 /// Up to this many commands are first tried with commits pinned, instead of on a snapshot.
 const MAX_PINNED_READS: usize = 64;
