@@ -3,7 +3,7 @@
 use adapter_api::error::Stop;
 use adapter_api::keyspace::Keyspace;
 use adapter_api::slow_reads::{self, Attempt};
-use adapter_api::{ReadCall, ReadOutcome, Reply};
+use adapter_api::{ReadCall, ReadOutcome, Reply, blocking};
 use adapter_commands::command::effort::computes_long;
 use adapter_commands::command::random::fresh_seed;
 use adapter_commands::command::{self, Flags, Group, ReadBudget};
@@ -11,7 +11,6 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::embedded::adapter::blocking;
 use crate::embedded::cold::retry::Misses;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{View, ViewBudget};

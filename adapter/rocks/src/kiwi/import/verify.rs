@@ -5,16 +5,15 @@ use std::collections::HashMap;
 use adapter_api::clock::unix_ms;
 use adapter_api::error::{Outcome, storage_error};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
-use adapter_api::{ImportError, Op, RESERVED};
+use adapter_api::{ImportError, Op, RESERVED, blocking};
 use adapter_commands::command::vector::{math, visit_all};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::fingerprint::KeyContent;
-use super::keys::PAGE_KEYS;
+use super::keys::{PAGE_KEYS, all_keys};
 use super::live::{LiveCopy, QUEUED_CHUNKS, written_directly};
 use super::named::Purpose;
-use crate::embedded::adapter::blocking;
 use crate::embedded::keyspace::view::View;
 
 /// Kiwi and the cluster expire a key at slightly different times. One that differs so near its end is copied again.
@@ -53,9 +52,9 @@ impl LiveCopy<'_> {
 
     /// Finds the keys that only Kiwi has.
     pub(super) async fn verify_names(&mut self) -> Result<(), ImportError> {
-        let mut cursor = Some(b"0".to_vec());
-        while cursor.is_some() {
-            let keys = self.reader.scanner.next_page(&mut cursor).await?;
+        let mut pager = all_keys(None);
+        while !pager.is_done() {
+            let keys = self.reader.scanner.next_page(&mut pager).await?;
             let metas: Vec<_> = self.read_index(|index| keys.iter().map(|key| index.meta(key)).collect())?;
             for (key, meta) in keys.into_iter().zip(metas) {
                 self.reader.scanner.note_key();
