@@ -24,7 +24,7 @@ pub enum ProposeError {
     #[error("no Raft cluster (joining now)")]
     Joining,
     /// Rejected: this node has not applied a cluster version at which it serves clients.
-    #[error("Raft module is loading data")]
+    #[error("this node is replaying its log")]
     Loading,
 }
 
@@ -53,7 +53,7 @@ pub enum ReadError {
     #[error("this node is busy applying a long command")]
     Busy,
     /// This node has not applied a cluster version at which it serves clients.
-    #[error("Raft module is loading data")]
+    #[error("this node is replaying its log")]
     Loading,
 }
 

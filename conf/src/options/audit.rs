@@ -7,7 +7,7 @@ use crate::value;
 
 pub(super) static SECTION: Section = Section {
     name: "audit",
-    summary: "The audit log of logins, refusals and administrative changes. See docs/audit.md.",
+    summary: "The audit log of logins, refusals and administrative changes. See docs/secrets.md.",
     options: OPTIONS,
 };
 

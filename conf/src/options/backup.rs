@@ -9,7 +9,7 @@ use crate::value;
 
 pub(super) static SECTION: Section = Section {
     name: "backup",
-    summary: "Scheduled backups and the log archive; the same on all members. See docs/backup-schedule.md.",
+    summary: "Scheduled backups and the log archive; the same on all members. See docs/backup.md.",
     options: OPTIONS,
 };
 

@@ -7,7 +7,7 @@ use crate::value;
 
 pub(super) static SECTION: Section = Section {
     name: "source",
-    summary: "The connection to the server that REPLICAOF follows. See docs/replicaof.md.",
+    summary: "The connection to the server that REPLICAOF follows. See docs/from-redis.md.",
     options: OPTIONS,
 };
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use adapter::Adapter;
 use adapter::snapshot::{read_header, with_header};
 use conf::ClusterConfig;
-use raft::backup::{Replay, commands_in};
+use raft::replay::{Replay, commands_in};
 use tokio::runtime::Runtime;
 
 use super::archive::Archive;

@@ -9,8 +9,9 @@
 use std::io::{self, Read, Write};
 
 use bytes::{Buf, Bytes};
-use raft::backup::{Point, time_of};
+use raft::backup::Point;
 use raft::codec::decode_entry;
+use raft::replay::time_of;
 use raft::types::Entry;
 
 use super::catalog::LogFile;

@@ -217,7 +217,8 @@ async fn serve(
         pending.set_founding(true).map_err(Failure::because(config.node.data_dir.display()))?;
     }
     if let Some(listener) = &listeners.raft {
-        raft::node::repair(reloader.live(), listener)
+        let listen = || listener.try_clone().and_then(tokio::net::TcpListener::from_std).map(Into::into);
+        raft::node::repair(reloader.live(), listen)
             .await
             .map_err(Failure::because("cannot start the node"))?;
     }
@@ -244,11 +245,11 @@ async fn serve(
         Some(raft) => {
             let raft = tokio::net::TcpListener::from_std(raft).map_err(Failure::because("cannot listen"))?;
             let hold = backups.as_ref().and_then(|backups| backups.hold());
-            let begun = Node::begin_archived(live.clone(), adapter, raft, hold);
+            let begun = Node::begin(live.clone(), adapter, raft, hold);
             let (handle, arrival) = begun.map_err(Failure::because("cannot start the node"))?;
             (handle, Some(arrival))
         }
-        None => (raft::standalone::Standalone::start(live.clone(), adapter), None),
+        None => (raft::Standalone::start(live.clone(), adapter), None),
     };
     let resp =
         tokio::net::TcpListener::from_std(listeners.resp).map_err(Failure::because("cannot listen"))?;

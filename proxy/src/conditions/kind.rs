@@ -17,7 +17,7 @@ pub(super) const NO_QUORUM: Kind = Kind("no-quorum", CRITICAL, "docs/troubleshoo
 pub(super) const NO_LEADER: Kind = Kind("no-leader", CRITICAL, "docs/troubleshooting.md#there-is-no-leader");
 pub(super) const OUT_OF_MEMORY: Kind = Kind("out-of-memory", CRITICAL, "docs/eviction.md");
 pub(super) const DISKS_FULL: Kind = Kind("disks-full", CRITICAL, "docs/full-disk.md#free-space");
-pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/replicaof.md");
+pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/from-redis.md");
 pub(super) const LOADING: Kind = Kind("loading", WARNING, "docs/kiwi-migration.md");
 pub(super) const NOT_REPLICATED: Kind = Kind("not-replicated", WARNING, "docs/kiwi-migration.md");
 pub(super) const DETACHED: Kind =
@@ -27,9 +27,9 @@ pub(super) const STORAGE_DOWN: Kind = Kind("storage-down", WARNING, "docs/monito
 pub(super) const ALARM: Kind = Kind("alarm", WARNING, "docs/monitoring.md#alarms");
 pub(super) const BUSY: Kind = Kind("busy", WARNING, "docs/performance.md#large-commands");
 pub(super) const BACKUP_FAILING: Kind =
-    Kind("backup-failing", WARNING, "docs/backup-schedule.md#when-the-destination-fails");
+    Kind("backup-failing", WARNING, "docs/backup.md#when-the-destination-fails");
 pub(super) const RESTORE_CHECK_FAILED: Kind =
-    Kind("restore-check-failed", WARNING, "docs/backup-schedule.md#test-restores");
+    Kind("restore-check-failed", WARNING, "docs/backup.md#test-restores");
 pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/export.md");
 
 /// The most severe come first.

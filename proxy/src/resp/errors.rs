@@ -15,14 +15,15 @@ use std::borrow::Cow;
 
 use adapter::{Reply, Stop};
 use raft::backup::{IDLE, MAX_DOWNLOADS, TakeError};
-use raft::checkpoint::{DigestError, MAX_PENDING_DIGESTS};
 use raft::handle::ChangeError;
+use raft::read_view::{DigestError, MAX_PENDING_DIGESTS};
 use raft::{ProposeError, ReadError};
 
 const NO_LEADER: &str = "CLUSTERDOWN No raft leader";
 const SHUTTING_DOWN: &str = "CLUSTERDOWN this node is shutting down";
 const NO_CLUSTER: &str = "NOCLUSTER No Raft Cluster";
 const JOINING: &str = "NOCLUSTER No Raft Cluster (joining now)";
+const LOADING: &str = "LOADING this node is replaying its log";
 const NOT_COMMITTED: &str = "TIMEOUT not committed yet";
 const BUSY: &str = "BUSY too many writes are waiting to be committed";
 const NO_QUORUM: &str = "TIMEOUT no quorum for read";
@@ -45,7 +46,9 @@ impl<'a> Unserved<'a> {
         let rejected = || text.split_once(' ').map(|(_, reason)| Self::Rejected(reason));
         match &**text {
             NOT_COMMITTED => Some(Self::Unknown),
-            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | BUSY | NO_QUORUM | APPLYING => rejected(),
+            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | LOADING | BUSY | NO_QUORUM | APPLYING => {
+                rejected()
+            }
             text if text.starts_with(NOT_APPLIED) => rejected(),
             _ => None,
         }
@@ -82,6 +85,7 @@ impl RespError for ProposeError {
             Self::ShuttingDown => SHUTTING_DOWN,
             Self::Unknown => NOT_COMMITTED,
             Self::Joining => JOINING,
+            Self::Loading => LOADING,
         })
     }
 }
@@ -98,6 +102,7 @@ impl RespError for ReadError {
                 format!("STALE this node may be behind the leader by more than {bound_ms} ms").into()
             }
             Self::Joining => JOINING.into(),
+            Self::Loading => LOADING.into(),
         }
     }
 }

@@ -200,7 +200,7 @@ fn enforce_timeout(monitor: &Weak<Monitor>, config: &Live) {
     loop {
         thread::sleep(SAMPLE_INTERVAL);
         let Some(monitor) = monitor.upgrade() else { return };
-        if let Some(Crash { first, last, .. }) = monitor.sample(config.load().extensions().apply_timeout) {
+        if let Some(Crash { first, last, .. }) = monitor.sample(config.load().raft.apply_timeout) {
             let reason = format!("the entries {first} to {} have exceeded raft.apply_timeout", last.index);
             tracing::error!(reason, "a command does not end, and the process exits");
             return failure::fail(reason);

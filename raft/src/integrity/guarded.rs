@@ -272,10 +272,6 @@ impl Adapter for Guarded {
         self.storage.retryable_snapshot()
     }
 
-    fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        self.snapshot()
-    }
-
     fn can_checkpoint(&self, directory: &Path) -> bool {
         self.storage.can_checkpoint(directory)
     }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use adapter::batch::{Batch, CommandBuffer};
 use adapter::embedded::EmbeddedAdapter;
-use adapter::keyspace::ORDERED_FROM_VERSION;
 use adapter::kiwi::KiwiAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::Digest;
+use adapter::version::WITH_ORDER;
 use adapter::{Adapter, MapAdapter, OpenContext, Position, Reply, Run, Snapshot};
 use bytes::Bytes;
 use custom_storage::Redb;
@@ -131,7 +131,7 @@ impl<A: Adapter> Storage for AdapterFixture<A> {
         commands.push(&call.iter().map(Vec::as_slice).collect::<Vec<_>>());
         self.index += 1;
         let position = Position { index: self.index, mark: Bytes::new() };
-        let batch = Batch::new(now_ms, seed, [&commands]).at_version(ORDERED_FROM_VERSION);
+        let batch = Batch::new(now_ms, seed, [&commands]).at_version(WITH_ORDER);
         let run = Run { batches: vec![batch], position };
         let mut replies = self.runtime.block_on(self.adapter.apply(run)).unwrap();
         replies.pop().and_then(|mut batch| batch.pop()).expect("a reply per command")

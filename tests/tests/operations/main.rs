@@ -18,6 +18,6 @@ mod protected;
 mod refusals;
 mod reload;
 mod source_rules;
-mod strangers;
 mod tls;
+mod unauthenticated;
 mod unix_socket;

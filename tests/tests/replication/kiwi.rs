@@ -293,10 +293,6 @@ fn check_kiwi_status(engine: Engine) {
     );
     assert_eq!(text("address"), cluster.kiwi(0).address());
     assert_eq!(text("pending_changes"), "0");
-    // The first release's names remain as aliases.
-    assert_eq!((text("waiting_changes"), text("waves")), (text("pending_changes"), text("flushes")));
-    assert_eq!(text("waiting_changes_limit"), text("pending_changes_limit"));
-    assert!(scrape(http).contains("raft_proxy_storage_waves_total "));
     assert!(text("cache_hits").parse::<u64>().unwrap() >= 2);
     let info: String = redis::cmd("INFO").arg("storage").query(&mut client).unwrap();
     assert!(info.contains("storage_kind:kiwi\r\n") && info.contains("storage_state:up\r\n"), "{info}");

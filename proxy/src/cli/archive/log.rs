@@ -3,7 +3,8 @@
 use adapter::Batch;
 use adapter::keyspace::MAX_DATABASES;
 use clap::ArgMatches;
-use raft::backup::{EntryCommands, Void};
+use raft::backup::Void;
+use raft::replay::EntryCommands;
 
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;

@@ -341,7 +341,12 @@ async fn commit(handle: &Handle, command: impl Fn() -> CommandBuffer) -> Result<
             Err(error @ (ProposeError::ShuttingDown | ProposeError::NoCluster | ProposeError::Joining)) => {
                 return Err(AdoptionError::Propose(error));
             }
-            Err(error @ (ProposeError::Unknown | ProposeError::NoLeader | ProposeError::Busy)) => {
+            Err(
+                error @ (ProposeError::Unknown
+                | ProposeError::NoLeader
+                | ProposeError::Loading
+                | ProposeError::Busy),
+            ) => {
                 tracing::debug!(%error, "the adoption is waiting for the cluster");
                 sleep(RETRY).await;
             }

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use conf::ClusterConfig;
 use raft::backup::{Backups, StartedBackup, TakeError};
 use raft::boxed::Boxed;
-use raft::checkpoint::{Checkpointer, DigestError};
-use raft::handle::{Change, ChangeError, Lead, Service};
+use raft::handle::{AdminService, BackupService, Change, ChangeError, DataService, Lead, Service};
 use raft::health::HealthView;
 use raft::proxies::{Proxies, Unanswered};
+use raft::read_view::{DigestError, ReadViews};
 use raft::status::{MemberStatus, NodeStatus, Role};
 use raft::types::NodeId;
 use raft::{Committed, Consistency, Handle, ProposeError, ReadError};
@@ -47,7 +47,7 @@ pub(crate) struct TestService {
     /// Proposals wait for a permit each.
     pub(crate) gate: Semaphore,
     index: tokio::sync::Mutex<u64>,
-    checkpointer: Checkpointer,
+    read_views: ReadViews,
     backups: Backups,
     proxies: Proxies,
 }
@@ -56,7 +56,7 @@ impl TestService {
     fn new() -> Self {
         let adapter: Arc<dyn Adapter> = Arc::new(MemoryAdapter::new());
         Self {
-            checkpointer: Checkpointer::new(Arc::clone(&adapter), Arc::default()),
+            read_views: ReadViews::new(Arc::clone(&adapter), Arc::default()),
             backups: Backups::new(&std::env::temp_dir()),
             adapter,
             proxies: Proxies::alone(),
@@ -82,14 +82,14 @@ impl TestService {
         let index = *last;
         let batch = Batch::new(unix_ms(), index, [&commands]).at_revision(index);
         let position = Position { index, ..Position::default() };
-        let _turn = self.checkpointer.turn().await;
+        let _turn = self.read_views.turn().await;
         let replies = self.adapter.apply(Run { batches: vec![batch], position }).await.unwrap();
-        self.checkpointer.reached(index);
+        self.read_views.reached(index);
         Ok(Committed { index, replies: replies.concat() })
     }
 }
 
-impl Service for TestService {
+impl DataService for TestService {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         Box::pin(self.apply(commands))
     }
@@ -155,6 +155,12 @@ impl Service for TestService {
         Box::pin(std::future::ready(Err(Unanswered::NotSent)))
     }
 
+    fn lead(&self) -> Lead {
+        Lead::Here
+    }
+}
+
+impl AdminService for TestService {
     fn status(&self) -> NodeStatus {
         let config = conf::ClusterConfig::default();
         let of_process = NodeStatus::of_process(&config, self.adapter.health(), Instant::now());
@@ -181,32 +187,6 @@ impl Service for TestService {
         self.members()
     }
 
-    fn lead(&self) -> Lead {
-        Lead::Here
-    }
-
-    fn make_snapshot(&self) -> Boxed<'_, ()> {
-        Box::pin(async {})
-    }
-
-    fn save(&self) -> Boxed<'_, bool> {
-        Box::pin(async { true })
-    }
-
-    fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        Box::pin(self.checkpointer.digest_at(index, Duration::from_millis(200)))
-    }
-
-    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
-        Box::pin(async {
-            self.backups.begin(self.checkpointer.snapshot().await?, adapter::snapshot::Origin::anywhere())
-        })
-    }
-
-    fn backups(&self) -> &Backups {
-        &self.backups
-    }
-
     fn change_membership(&self, _: Change) -> Boxed<'_, Result<u64, ChangeError>> {
         Box::pin(async { Err(ChangeError::StandAlone) })
     }
@@ -227,12 +207,32 @@ impl Service for TestService {
         Box::pin(async { Err(ChangeError::StandAlone) })
     }
 
-    fn finalize_new(&self) -> Boxed<'_, ()> {
-        Box::pin(std::future::ready(()))
-    }
-
     fn shutdown(&self) -> Boxed<'_, ()> {
         Box::pin(async {})
+    }
+}
+
+impl BackupService for TestService {
+    fn make_snapshot(&self) -> Boxed<'_, ()> {
+        Box::pin(async {})
+    }
+
+    fn save(&self) -> Boxed<'_, bool> {
+        Box::pin(async { true })
+    }
+
+    fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
+        Box::pin(self.read_views.digest_at(index, Duration::from_millis(200)))
+    }
+
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
+        Box::pin(async {
+            self.backups.begin(self.read_views.snapshot().await?, adapter::snapshot::Origin::anywhere())
+        })
+    }
+
+    fn backups(&self) -> &Backups {
+        &self.backups
     }
 }
 

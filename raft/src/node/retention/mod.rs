@@ -89,7 +89,7 @@ pub(super) async fn bound_log(
             continue;
         }
         let (measured, disk) = (snapshots.clone(), log.clone());
-        let incremental_from = config.load().extensions().incremental_snapshot_bytes;
+        let incremental_from = config.load().raft.incremental_snapshot_bytes;
         let measuring = spawn_blocking(move || {
             measured.prepare_checkpoints(incremental_from);
             (

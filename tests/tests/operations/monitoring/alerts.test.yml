@@ -194,7 +194,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: raft_proxy_condition{job="raft-proxy", instance="a", name="read-only", severity="warning", remedy="docs/replicaof.md"}
+      - series: raft_proxy_condition{job="raft-proxy", instance="a", name="read-only", severity="warning", remedy="docs/from-redis.md"}
         values: 0 1x9
       - series: raft_proxy_condition{job="raft-proxy", instance="a", name="no-leader", severity="critical", remedy="docs/troubleshooting.md"}
         values: 1x10
@@ -204,5 +204,5 @@ tests:
       - alertname: KiwiRaftCondition
         eval_time: 7m
         exp_alerts:
-          - exp_labels: { job: raft-proxy, name: read-only, severity: warning, remedy: docs/replicaof.md }
-            exp_annotations: { summary: "raft-proxy has the condition read-only; see docs/replicaof.md." }
+          - exp_labels: { job: raft-proxy, name: read-only, severity: warning, remedy: docs/from-redis.md }
+            exp_annotations: { summary: "raft-proxy has the condition read-only; see docs/from-redis.md." }
