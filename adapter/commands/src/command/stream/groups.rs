@@ -61,11 +61,8 @@ struct Options {
 
 impl Options {
     fn read_of(&self, keyspace: &dyn Keyspace, head: &Head) -> Option<u64> {
-        self.read.map(
-            |read| {
-                if legacy::has_unbounded_entries_read(keyspace) { read } else { read.min(head.added) }
-            },
-        )
+        let most = if legacy::has_unbounded_entries_read(keyspace) { u64::MAX } else { head.added };
+        self.read.map(|read| read.min(most))
     }
 
     fn parse(call: &Call<'_>, creates: bool) -> Outcome<Self> {
