@@ -21,7 +21,7 @@
 //!
 //! | module | state |
 //! |---|---|
-//! | [`caller`], [`user`] | the client's identity and its [`Session`] |
+//! | [`caller`], [`user`] | the client's identity and its [`Session`](crate::session::Session) |
 //! | [`socket`] | the stream, its buffers and its slot |
 //! | [`store`] | the connection's position in the log |
 //! | [`counts`] | the statistics of the current pipeline |
