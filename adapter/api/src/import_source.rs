@@ -5,7 +5,6 @@ use std::borrow::Cow;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::sync::mpsc;
 
 use crate::LiveSource;
 use crate::error::StorageError;
@@ -13,15 +12,7 @@ use crate::error::StorageError;
 /// Existing data in a storage that a new cluster can adopt.
 #[async_trait]
 pub trait ImportSource: Send + Sync {
-    /// Checks that the storage has adoptable data that no node owns. From then on, this node need not track individual
-    /// changes for the storage, which is fully rewritten whether or not the import succeeds.
-    async fn prepare(&self) -> Result<(), ImportError>;
-
-    /// Reads all data, then rescans without values to detect concurrent writers. The chunks of each key are sent in
-    /// order. Returns the number of keys.
-    async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError>;
-
-    /// Reads all data as [`Self::read`] would, but changes nothing and continues after keys that cannot be adopted.
+    /// Reads all data, but changes nothing and continues after keys that cannot be adopted.
     async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
         Err(ImportError::NothingToImport("this storage has no dry run".to_owned()))
     }
@@ -30,7 +21,7 @@ pub trait ImportSource: Send + Sync {
     /// applied; that data is made durable first. Idempotent.
     async fn hand_over(&self) -> Result<(), ImportError>;
 
-    /// The means to adopt the data while clients use it, in place of [`Self::prepare`] and [`Self::read`].
+    /// The means to adopt the data while clients use it.
     fn live(&self) -> Option<&dyn LiveSource> {
         None
     }

@@ -86,14 +86,9 @@ impl Client {
     }
 
     /// Sends encoded commands without waiting for their replies.
-    pub(super) fn send(&mut self, request: &[u8]) -> Result<(), Failure> {
+    fn send(&mut self, request: &[u8]) -> Result<(), Failure> {
         let sent = self.connection.send_encoded(request);
         sent.map_err(|error| failed(error, "cannot send", &self.address, self.timeout))
-    }
-
-    /// Reads the next reply, which may be an error reply.
-    pub(super) fn receive(&mut self) -> Result<BytesFrame, Failure> {
-        self.receive_by(Instant::now() + self.timeout)
     }
 
     fn receive_by(&mut self, deadline: Instant) -> Result<BytesFrame, Failure> {

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `CLUSTERDOWN` | rejected: no leader is reachable, or the node is shutting down |
 //! | `NOCLUSTER` | rejected: the node belongs to no cluster yet |
+//! | `LOADING` | rejected: the node has not applied a cluster version at which it serves |
 //! | `BUSY` | rejected: a limit is reached |
 //! | `TIMEOUT` | a read or a wait timed out; a write has an unknown outcome, and may still be applied |
 //! | `STALE` | the node's data may be older than the read allows |

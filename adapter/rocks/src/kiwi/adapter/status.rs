@@ -87,10 +87,6 @@ impl KiwiAdapter {
             Fact::level("index_bytes", bytes),
             Fact::level("archive_bytes", self.index.store().archive_bytes()),
             Fact::text("snapshots", if self.has_prepared_checkpoints() { "incremental" } else { "full" }),
-            // Backward-compatible aliases for three of the fields above.
-            Fact::level("waiting_changes", self.pending_changes() as u64),
-            Fact::level("waiting_changes_limit", MAX_PENDING_CHANGES as u64),
-            Fact::count("waves", state.sequence),
         ]
     }
 }

@@ -120,7 +120,7 @@ async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
             content.add(piece);
         }
     };
-    let (read, ()) = tokio::join!(scanner.key(kind, key.clone(), Some(sender)), hash);
+    let (read, ()) = tokio::join!(scanner.key(kind, &key, sender), hash);
     read.map(|_| (kind, key, content))
 }
 

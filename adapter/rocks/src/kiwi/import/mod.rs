@@ -5,7 +5,7 @@
 //! worker](super::write_behind) takes that Kiwi over in place: it adds ownership markers, and removes the expiry times
 //! on Kiwi's side.
 //!
-//! From cluster version 7, the copy is [`live`]. Before that, all writers must be stopped.
+//! The copy is [`live`]: clients keep using the data meanwhile.
 
 pub(super) mod fingerprint;
 mod keys;
@@ -25,12 +25,10 @@ use std::time::{Duration, Instant};
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
 use adapter_api::{Adapter, Claim, ImportError, ImportSource, ImportSurvey, LiveSource};
-use adapter_commands::command::adoption::Op;
 use async_trait::async_trait;
 use conf::Storage;
 use relay::Relay;
-use scan::{ScannedKey, Scanner};
-use tokio::sync::mpsc;
+use scan::Scanner;
 
 use super::client::{Client, RequestError, Target};
 use super::compatibility::{self, ProbeError};
@@ -75,20 +73,6 @@ pub(super) struct KiwiImport {
 
 #[async_trait]
 impl ImportSource for KiwiImport {
-    async fn prepare(&self) -> Result<(), ImportError> {
-        self.check_unowned().await?;
-        let obstacles = Scanner::new(Arc::clone(&self.client), Arc::default()).obstacles().await?;
-        if !obstacles.is_empty() {
-            return Err(ImportError::Obstacles(obstacles));
-        }
-        self.request_refill()?;
-        Ok(())
-    }
-
-    async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError> {
-        self.read_twice(pieces).await
-    }
-
     async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
         self.check_unowned().await?;
         Scanner::new(Arc::clone(&self.client), Arc::default()).survey().await
@@ -168,74 +152,5 @@ impl KiwiImport {
         store.set_worker_state(&WorkerState { refill: Some(Refill::default()), lost: false, ..state })?;
         self.relay.worker.notify_one();
         Ok(())
-    }
-
-    async fn read_twice(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError> {
-        let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.control.progress));
-        let running = self.control.progress.begin("its data is being adopted");
-        let first = self.scan_all(&scanner, Some(&pieces)).await?;
-        drop((pieces, running));
-        let _running = self.control.progress.begin("its data is being adopted, and checked for changes");
-        let second = self.scan_all(&scanner, None).await?;
-        let all = scanner.count(None).await?;
-        if !first.matches(&second) {
-            return Err(ImportError::Changed(format!(
-                "{} has changed while it was read",
-                self.client.address()
-            )));
-        }
-        if all > second.keys() {
-            return Err(ImportError::Changed(format!("{} has new keys", self.client.address())));
-        }
-        Ok(first.keys())
-    }
-
-    /// Scans every key, and also sends its content if `pieces` is given.
-    async fn scan_all(
-        &self,
-        scanner: &Scanner,
-        pieces: Option<&mpsc::Sender<Op>>,
-    ) -> Result<Totals, ImportError> {
-        let mut totals = Totals::default();
-        let read = |scanner: Scanner, kind, key| {
-            let pieces = pieces.cloned();
-            async move { scanner.key(kind, key, pieces).await }
-        };
-        scanner
-            .for_each_key(&KINDS, KEYS_AT_ONCE.min(self.connections), read, |read| {
-                read.map(|key| totals.add(key))
-            })
-            .await?;
-        Ok(totals)
-    }
-}
-
-/// The totals of one pass. Keys with a deadline may expire between passes.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Totals {
-    persistent: u64,
-    /// The sum of the hashes of the persistent keys.
-    sum: u128,
-    expiring: u64,
-}
-
-impl Totals {
-    fn add(&mut self, key: Option<ScannedKey>) {
-        match key {
-            None => {}
-            Some(ScannedKey { has_deadline: true, .. }) => self.expiring += 1,
-            Some(scanned_key) => {
-                self.persistent += 1;
-                self.sum = self.sum.wrapping_add(scanned_key.hash());
-            }
-        }
-    }
-
-    fn keys(&self) -> u64 {
-        self.persistent + self.expiring
-    }
-
-    fn matches(&self, later: &Self) -> bool {
-        self.persistent == later.persistent && self.sum == later.sum && later.expiring <= self.expiring
     }
 }

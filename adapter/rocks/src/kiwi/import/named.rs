@@ -149,7 +149,7 @@ impl Scanner {
 
     async fn any_key(&self, key: &Bytes, chunks: mpsc::Sender<Op>) -> Result<(), ImportError> {
         if let Some(kind) = self.kind(key).await?
-            && self.key(kind, key.clone(), Some(chunks.clone())).await?.is_some()
+            && self.key(kind, key, chunks.clone()).await?
         {
             return Ok(());
         }

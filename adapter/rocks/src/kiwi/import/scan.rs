@@ -12,7 +12,6 @@ use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
-use xxhash_rust::xxh3::xxh3_128;
 
 use crate::kiwi::client::{Client, Request, RequestError};
 use crate::kiwi::progress::Progress;
@@ -23,22 +22,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const LONG_STRING: u64 = 16 << 20;
 /// How much smaller pages get after a truncated one.
 pub(super) const SHRINK: u64 = 8;
-
-/// A key as the scan found it.
-pub(super) struct ScannedKey {
-    pub(super) key: Bytes,
-    pub(super) kind: Kind,
-    /// Bytes of a string, elements of a collection.
-    pub(super) len: u64,
-    pub(super) has_deadline: bool,
-}
-
-impl ScannedKey {
-    /// A hash of everything known about the key.
-    pub(super) fn hash(&self) -> u128 {
-        xxh3_128(&[&[self.kind.code()], &self.len.to_be_bytes()[..], &self.key].concat())
-    }
-}
 
 /// Why a read failed.
 pub(super) enum ReadError {
@@ -104,38 +87,28 @@ impl Scanner {
         }
     }
 
-    /// Reads a key's length and TTL, and sends its content if `pieces` is given. Returns `None` if the key has expired.
+    /// Sends a key's content and expiry time. Returns false if the key has expired.
     pub(super) async fn key(
         &self,
         kind: Kind,
-        key: Bytes,
-        pieces: Option<mpsc::Sender<Op>>,
-    ) -> Result<Option<ScannedKey>, ImportError> {
-        let left = self.number("PTTL", &key).await?;
+        key: &Bytes,
+        pieces: mpsc::Sender<Op>,
+    ) -> Result<bool, ImportError> {
+        let left = self.number("PTTL", key).await?;
         if left == -2 {
-            return Ok(None);
+            return Ok(false);
         }
         let deadline = u64::try_from(left).ok().map(|left| unix_ms().saturating_add(left));
-        match self.content(kind, &key, deadline, pieces.as_ref()).await {
-            Ok(len) => Ok(Some(ScannedKey { key, kind, len, has_deadline: deadline.is_some() })),
-            Err(_) if deadline.is_some() && self.number("EXISTS", &key).await? == 0 => {
-                if let Some(pieces) = &pieces {
-                    send(pieces, Op::New(key)).await?;
-                }
-                Ok(None)
+        match (self.content(kind, key, &pieces).await, deadline) {
+            (Ok(()), Some(at)) => send(&pieces, Op::Deadline(key.clone(), at)).await.map(|()| true),
+            (Err(_), Some(_)) if self.number("EXISTS", key).await? == 0 => {
+                send(&pieces, Op::New(key.clone())).await.map(|()| false)
             }
-            Err(error) => Err(error),
+            (read, _) => read.map(|()| true),
         }
     }
 
-    /// Reads the content and returns its length.
-    async fn content(
-        &self,
-        kind: Kind,
-        key: &Bytes,
-        deadline: Option<u64>,
-        pieces: Option<&mpsc::Sender<Op>>,
-    ) -> Result<u64, ImportError> {
+    async fn content(&self, kind: Kind, key: &Bytes, pieces: &mpsc::Sender<Op>) -> Result<(), ImportError> {
         let command = match kind {
             Kind::String => "STRLEN",
             Kind::List => "LLEN",
@@ -148,17 +121,11 @@ impl Scanner {
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
         self.note_key();
-        let Some(pieces) = pieces else { return Ok(len) };
         match kind {
-            Kind::String => self.string(key, len, pieces).await?,
-            Kind::VectorSet => self.vectors(key, len, pieces).await?,
-            _ => self.collection(kind, key, len, pieces).await?,
+            Kind::String => self.string(key, len, pieces).await,
+            Kind::VectorSet => self.vectors(key, len, pieces).await,
+            _ => self.collection(kind, key, len, pieces).await,
         }
-        if let Some(deadline) = deadline {
-            send(pieces, Op::Deadline(key.clone(), deadline)).await?;
-        }
-
-        Ok(len)
     }
 
     async fn string(&self, key: &Bytes, len: u64, pieces: &mpsc::Sender<Op>) -> Result<(), ImportError> {

@@ -12,11 +12,7 @@ use super::{KEYS_AT_ONCE, KINDS};
 const MAX_LISTED: usize = 1000;
 
 impl Scanner {
-    /// The keys of unknown types, and the vector sets beyond Kiwi's limits. Reads no values.
-    pub(super) async fn obstacles(&self) -> Result<Vec<String>, ImportError> {
-        Ok([self.unlistable_vector_sets().await?, self.unknown_types().await?].concat())
-    }
-
+    /// The vector sets beyond Kiwi's limits. Reads no values.
     pub(super) async fn unlistable_vector_sets(&self) -> Result<Vec<String>, ImportError> {
         let list = |scanner: Self, _, key: Bytes| async move {
             match scanner.number("VCARD", &key).await? {
@@ -31,7 +27,7 @@ impl Scanner {
     pub(super) async fn survey(&self) -> Result<ImportSurvey, ImportError> {
         let measure = |scanner: Self, kind, key| async move {
             let ((sender, mut pieces), mut bytes) = (mpsc::channel(1), 0);
-            let read = scanner.key(kind, key, Some(sender));
+            let read = scanner.key(kind, &key, sender);
             let count = async {
                 while let Some(piece) = pieces.recv().await {
                     bytes += piece.size() as u64;
