@@ -14,12 +14,12 @@ use std::sync::atomic::AtomicBool;
 
 use checker::Verdict;
 use checker::failure::Result;
-use checker::history::{History, Operation, Outcome};
+use checker::history::{History, Operation};
 use rand::Rng;
 
 use super::client::Client;
 use super::{LAST_READER, goes_on, join};
-use crate::world::{MACHINES, World};
+use crate::world::World;
 
 /// The numbers of the clients.
 const CLIENTS: [u32; 2] = [400, 401];
