@@ -15,7 +15,7 @@ mod registry;
 
 pub use adapter_api::*;
 pub use adapter_commands::command::{Call, Spec};
-pub use adapter_commands::{acl, command, running_digest};
+pub use adapter_commands::{acl, command};
 pub use adapter_formats::{aof, export, rdb};
 pub use adapter_map::MapAdapter;
 pub use adapter_memory as memory;

@@ -4,7 +4,6 @@
 
 pub mod acl;
 pub mod command;
-pub mod running_digest;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -65,6 +65,10 @@ use std::time::Duration;
 /// An idle connection older than this is not used: the server closes it at twice the age.
 pub(crate) const MAX_IDLE_AGE: Duration = Duration::from_secs(5);
 
+/// The first field of a request for [`path::DIGESTS`] and of its answer. The previous release compares digests of scripts
+/// there, and takes an empty list for unknown ones.
+pub(crate) const NO_DIGESTS: &[u64] = &[];
+
 /// The paths that a node serves; all with `POST`.
 pub mod path {
     /// Upgrades the connection to frames.
@@ -97,7 +101,7 @@ pub mod path {
     pub const STATUS: &str = "/status";
     /// Exchanges link health reports.
     pub const HEALTH: &str = "/health";
-    /// The node's running digests after the given entries.
+    /// The running hashes of the node's log after the given entries.
     pub const DIGESTS: &str = "/digests";
     /// Which entry the node has committed at an index.
     pub const WITNESS: &str = "/witness";

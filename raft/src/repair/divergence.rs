@@ -1,4 +1,4 @@
-//! Detects a diverged storage by comparing the running digests of script writes.
+//! Judges the digests that members compare, and records that a storage has diverged.
 //!
 //! Nodes must have the same digest after the same entry. A node whose digest differs from that of a majority of the
 //! voters has diverged. Without such a majority, the faulty node cannot be identified.

@@ -125,7 +125,6 @@ pub(super) struct Replay<'m> {
 
 impl<'m> Replay<'m> {
     pub(super) async fn begin(shared: &'m Machine) -> Result<Self, RebuildError> {
-        shared.digests.forget();
         let mark = loop {
             match install(shared).await {
                 Err(RebuildError::Storage(error @ adapter::StorageError::DiskFull(_))) => {

@@ -61,8 +61,6 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn read_index(&self, asker: NodeId, by_lease: bool) -> Boxed<'_, ReadIndexAnswer>;
     /// How many other nodes have a log entry, if this node leads.
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>>;
-    /// The running digests after these entries, where they are known.
-    fn digests(&self, behind: &[u64]) -> Vec<Option<u64>>;
     /// Handles a request to compare or rebuild a replica.
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>>;
     /// Whether this node has no disk space for an append of this size, which the others can commit without it.

@@ -255,11 +255,8 @@ impl Server {
             }
             path::HEALTH => Ok(node.health().answer(sender, &small(body).await?)?.into()),
             path::DIGESTS => {
-                let body = small(body).await?;
-                let (behind, rest): (Vec<u64>, _) = wire::decode_first(&body)?;
-                // Earlier versions do not ask for hashes, and ignore them.
-                let after: Vec<u64> = if rest.is_empty() { Vec::new() } else { wire::decode(rest)? };
-                Ok(wire::encode(&(node.digests(&behind), node.hashes(&after))).into())
+                let (_, after): (Vec<u64>, Vec<u64>) = wire::decode(&small(body).await?)?;
+                Ok(wire::encode(&(crate::network::NO_DIGESTS, node.hashes(&after))).into())
             }
             path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
             path::INTEGRITY => {

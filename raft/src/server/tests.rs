@@ -83,9 +83,6 @@ impl Inbound for StubNode {
     fn replicated(&self, _: Replicated) -> Boxed<'_, Option<u32>> {
         unimplemented!()
     }
-    fn digests(&self, _: &[u64]) -> Vec<Option<u64>> {
-        Vec::new()
-    }
     fn integrity(&self, _: crate::integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(async { Err("no storage".to_owned()) })
     }

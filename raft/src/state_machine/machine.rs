@@ -10,7 +10,6 @@ use tokio::sync::watch;
 
 use super::applied_metadata::AppliedMetadata;
 use super::attempts::Attempts;
-use super::digests::Digests;
 use super::files::Files;
 use super::history::History;
 use crate::apply::applying::Applying;
@@ -53,7 +52,6 @@ pub(crate) struct Machine {
     /// Recorded in every snapshot.
     pub(crate) cluster_id: Bytes,
     pub(crate) progress: watch::Sender<Progress>,
-    pub(crate) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(crate) effects: Arc<EffectLog>,
     pub(crate) quarantine: Arc<Quarantine>,

@@ -9,7 +9,6 @@
 //! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | drops duplicate groups from a batch |
-//! | [`digests`] | recent values of the running digest |
 //! | [`history`] | the running hash of all entries |
 //! | [`chunk_assembler`] | reassembles chunked writes |
 //! | [`files`] | the snapshots directory |
@@ -33,7 +32,6 @@ pub(crate) mod attempts;
 mod builder;
 pub(crate) mod checkpoints;
 pub(crate) mod chunk_assembler;
-mod digests;
 pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod incoming_files;
@@ -66,7 +64,6 @@ use crate::integrity::effects::EffectLog;
 pub(crate) use self::applied_metadata::AppliedMetadata;
 pub use self::applied_metadata::MarkError;
 use self::chunk_assembler::ChunkAssembler;
-use self::digests::DIGEST_INTERVAL;
 use self::files::Files;
 use self::history::History;
 use self::machine::Machine;
@@ -88,12 +85,13 @@ use crate::version;
 
 pub use self::builder::SnapshotBuilder;
 pub(crate) use self::builder::note_saved;
-pub(crate) use self::digests::Digests;
 pub(crate) use self::snapshot_store::{Footprint, SnapshotStore, StoreSnapshotError, verified_mark};
 pub use crate::repair::rebuild::Rebuilder;
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
+/// A run also ends at each multiple of this index.
+const MAX_RUN_ENTRIES: u64 = 256;
 
 /// The state machine cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -193,7 +191,6 @@ impl KiwiStateMachine {
                 taken: Arc::default(),
                 cluster_id,
                 progress,
-                digests: Arc::default(),
                 history,
                 watermark,
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
@@ -253,11 +250,6 @@ impl KiwiStateMachine {
     /// The handle that stores received snapshots.
     pub(crate) fn keeper(&self) -> SnapshotStore {
         SnapshotStore { shared: Arc::clone(&self.shared) }
-    }
-
-    /// The recent running digests of scripts.
-    pub(crate) fn digests(&self) -> Arc<Digests> {
-        Arc::clone(&self.shared.digests)
     }
 
     /// The recent running hashes of the applied log.
@@ -355,7 +347,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             run_bytes += more;
             let index = entry.log_id.index;
             let ends_run =
-                index.is_multiple_of(DIGEST_INTERVAL) || self.shared.checkpointer.is_awaited(index);
+                index.is_multiple_of(MAX_RUN_ENTRIES) || self.shared.checkpointer.is_awaited(index);
             run.push(entry);
             if ends_run {
                 self.apply_run(std::mem::take(&mut run), &mut replies).await?;
@@ -393,7 +385,6 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let synced = std::fs::File::open(&snapshot.path).and_then(|file| file.sync_all());
         synced.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
-        self.shared.digests.forget();
         self.shared.effects.forget_upto(u64::MAX);
         let installed = self.install(&snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark =

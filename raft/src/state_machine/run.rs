@@ -2,8 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use adapter::effect_hash::BatchHash;
-use adapter::{Batch, Run, running_digest};
+use adapter::{Batch, Run};
 use openraft::{AnyError, RaftLogReader, StorageIOError};
 use tokio::time::Instant;
 
@@ -55,7 +54,9 @@ impl KiwiStateMachine {
                 return Err(failed(AnyError::error(error)));
             }
             Executed::Applied(applied) => {
-                self.note_effects(&run, &has_batch, applied.hashes).await;
+                if let Some(hashes) = applied.hashes {
+                    self.shared.effects.note(run.position.index, &has_batch, hashes);
+                }
                 applied.replies
             }
             Executed::Skipped => {
@@ -135,19 +136,6 @@ impl KiwiStateMachine {
                 Err(error) => Err(error.into()),
             };
             recovered.or_else(|error| shared.suspend_if_corrupt(error, &self.mark))?;
-        }
-    }
-
-    /// Records an applied run's effect hashes and digest, which replicas compare.
-    async fn note_effects(&self, run: &Run, has_batch: &[bool], hashes: Option<Vec<BatchHash>>) {
-        let (shared, last) = (&self.shared, run.position.index);
-        if let Some(hashes) = hashes {
-            shared.effects.note(last, has_batch, hashes);
-        }
-        if running_digest::may_change(run) {
-            shared.digests.learn(&*shared.adapter).await;
-        } else {
-            shared.digests.unchanged(last);
         }
     }
 

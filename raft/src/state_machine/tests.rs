@@ -524,7 +524,7 @@ async fn a_storage_without_checkpoints_scrubs_itself() {
 
 #[tokio::test]
 async fn a_run_is_split_only_above_its_byte_and_index_limits() {
-    let (half, last) = (MAX_RUN_BYTES / 2, DIGEST_INTERVAL);
+    let (half, last) = (MAX_RUN_BYTES / 2, MAX_RUN_ENTRIES);
     let overhead = bytes(&write(1, half)) - half;
     for (step, runs) in [(0, 1), (1, 1), (2, 2)] {
         let by_bytes = vec![write(1, half - overhead), write(2, half - overhead - 1 + step)];

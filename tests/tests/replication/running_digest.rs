@@ -85,7 +85,10 @@ fn a_node_with_diverged_data_is_detected_after_a_restart_and_rebuilt() {
         cluster.nodes[PLANTED].environment.clear();
         cluster.launch(PLANTED);
         cluster.launch(0);
-        wait_until_rebuilt(&cluster, "scripts wrote different data on nodes [1, 2]");
+        // The first pass would otherwise start after five minutes.
+        cluster.leader();
+        ask::<()>(&mut cluster.connect(1), "CONFIG SET raft.compare_interval 1s").unwrap();
+        wait_until_rebuilt(&cluster, "nodes [1, 2] have different content");
         for node in 0..3 {
             write_formatted(&cluster, node, "last");
         }

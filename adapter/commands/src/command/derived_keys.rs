@@ -27,7 +27,7 @@ pub fn reset(keys: &[Vec<u8>], now_ms: u64) -> CommandBuffer {
             push(&[b"DEL", REGISTRY]);
         }
     }
-    // Every release reads the running digest again only after an entry that names a `raft.` command.
+    // The previous release compares the running digest, and reads it again only after an entry that names a `raft.` command.
     push(&[b"raft.revision", digest::KEY]);
     commands
 }

@@ -1,12 +1,11 @@
 //! Detects that this member's data has diverged from that of the other voters.
 //!
-//! At least once a second, a member weighs four kinds of evidence:
+//! At least once a second, a member weighs three kinds of evidence:
 //!
 //! | Evidence | If a majority contradicts it |
 //! |---|---|
 //! | the running hash of the log | it is [refused](crate::repair::log_check) |
 //! | the [effects] of recent entries | its storage is [rebuilt](crate::repair::task) |
-//! | the stored digest of what scripts have written, which earlier releases also compare | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
 //! Only [witnesses](crate::integrity::witnesses) count for that majority. Without one, the member raises an alarm and
@@ -24,7 +23,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::replica::Replica;
-use crate::apply::checkpoint::Checkpointer;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host;
 use crate::integrity::content::Participant;
@@ -32,12 +30,11 @@ use crate::integrity::effects::{self, EffectLog, Query};
 use crate::integrity::witnesses::{Standing, Witnesses};
 use crate::integrity::{Request, ask};
 use crate::network::proxies::Proxies;
-use crate::network::{path, wire};
+use crate::network::{NO_DIGESTS, path, wire};
 use crate::node::error::StartError;
 use crate::repair::divergence::{Answers, Verdict, judge};
 use crate::repair::log_check::Refusal;
 use crate::repair::task::Repair;
-use crate::state_machine::Digests;
 use crate::state_machine::history::History;
 use crate::types::NodeId;
 
@@ -50,9 +47,7 @@ const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 /// Compares this member's digests with those of the other voters.
 pub(super) struct Comparison {
     pub(super) replica: Arc<Replica>,
-    pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
-    pub(super) checkpointer: Arc<Checkpointer>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) refusal: Arc<Refusal>,
     /// The storage itself, whose reads are never forwarded.
@@ -107,16 +102,12 @@ impl Comparison {
             // Read before the result, which says nothing about a later copy.
             let copy = self.repair.keeper.unconfirmed_copy();
             let pass = self.take_pass(&mut content).await;
-            let (scripts, entries) = self.compare_digests().await;
-            let entries = Finding::of(entries, |index, others| {
+            let entries = Finding::of(self.compare_entries().await, |index, others| {
                 format!("up to index {index}, nodes {others:?} have applied different entries")
             });
             if let Some(Finding { detail: how, is_outvoted: true, .. }) = entries {
                 return self.refusal.refuse(StartError::Conflict { node: self.replica.id, how });
             }
-            let scripts = Finding::of(scripts, |index, others| {
-                format!("up to index {index}, scripts wrote different data on nodes {others:?}")
-            });
             let effects = if quarantine.is_active() { None } else { self.compare_effects().await };
             if quarantine.is_active() || quarantine.epoch() != known_epoch {
                 (content, known_epoch) = (None, quarantine.epoch());
@@ -124,8 +115,7 @@ impl Comparison {
                 continue;
             }
             // A majority for the effects of one entry does not settle a dispute about the log or all content.
-            let recent = [effects, scripts].into_iter().flatten().min_by_key(|finding| !finding.is_outvoted);
-            let finding = entries.or_else(|| content.clone()).or(recent);
+            let finding = entries.or_else(|| content.clone()).or(effects);
             differing.set(finding.as_ref().map_or(0, |finding| finding.others.len()) as f64);
             match (copy, pass) {
                 (Some(copy), Some(Pass { index, confirms })) if index >= copy.index => {
@@ -189,7 +179,6 @@ impl Comparison {
             }
         } else {
             self.effects.forget_upto(tally.index);
-            self.digests.forget_before(tally.index);
         }
         Some(Pass { index: tally.index, confirms: tally.confirms(self.replica.id, &witnesses) })
     }
@@ -228,35 +217,27 @@ impl Comparison {
             .await
     }
 
-    /// The verdicts on what scripts have written, and on the applied entries.
-    async fn compare_digests(&self) -> (Verdict, Verdict) {
-        if !self.digests.is_known() {
-            let _turn = self.checkpointer.turn().await;
-            if !self.replica.quarantine.is_active() {
-                self.digests.learn(&*self.storage).await;
-            }
-        }
-        let (indices, entries) = (self.digests.to_compare(), self.history.to_compare());
+    /// The verdict on the applied entries.
+    async fn compare_entries(&self) -> Verdict {
+        let entries = self.history.to_compare();
         let voters: BTreeSet<NodeId> = self.replica.leadership.voters().iter().flatten().copied().collect();
-        let (body, deadline) = (wire::encode(&(&indices, &entries)), Instant::now() + REPLY_TIMEOUT);
+        let (body, deadline) = (wire::encode(&(NO_DIGESTS, &entries)), Instant::now() + REPLY_TIMEOUT);
         let mut asking = JoinSet::new();
         for id in voters.iter().copied().filter(|id| *id != self.replica.id) {
             let (pool, body) = (self.replica.leadership.peer(id), body.clone());
             asking.spawn(async move {
                 let answer = pool?.call(path::DIGESTS, body, deadline).await.ok()?;
-                let (digests, rest) = wire::decode_first(&answer).ok()?;
-                Some(((id, digests), (id, wire::decode(rest).unwrap_or_default())))
+                let (_, hashes): (Vec<Option<u64>>, _) = wire::decode(&answer).ok()?;
+                Some((id, hashes))
             });
         }
-        let (answers, hashes): (Answers, Answers) = asking.join_all().await.into_iter().flatten().unzip();
+        let hashes: Answers = asking.join_all().await.into_iter().flatten().collect();
         // Looked up only now: a snapshot may have replaced the content meanwhile.
-        let own: Vec<_> = indices.into_iter().map(|index| (index, self.digests.behind(index))).collect();
         let applied: Vec<_> = entries.into_iter().map(|index| (index, self.history.after(index))).collect();
-        let verdicts = |witnesses| (judge(&own, &answers, &witnesses), judge(&applied, &hashes, &witnesses));
         // Equal replicas need no further request.
-        match verdicts(self.witnesses(Vec::new()).await) {
-            equal @ (Verdict::Equal, Verdict::Equal) => equal,
-            _ => verdicts(self.witnesses(answers.keys().copied().collect()).await),
+        match judge(&applied, &hashes, &self.witnesses(Vec::new()).await) {
+            Verdict::Equal => Verdict::Equal,
+            _ => judge(&applied, &hashes, &self.witnesses(hashes.keys().copied().collect()).await),
         }
     }
 }

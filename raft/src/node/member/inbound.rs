@@ -158,11 +158,6 @@ impl Inbound for Member {
         Box::pin(self.announcer.place_announced(member, place))
     }
 
-    fn digests(&self, behind: &[u64]) -> Vec<Option<u64>> {
-        let is_trusted = !self.replica.quarantine.is_active();
-        behind.iter().map(|index| self.digests.behind(*index).filter(|_| is_trusted)).collect()
-    }
-
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(self.responder.answer(request))
     }

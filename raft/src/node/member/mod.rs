@@ -96,8 +96,8 @@ use crate::proposer::Proposer;
 use crate::repair::log_check::Refusal;
 use crate::repair::rejoining::Rejoins;
 use crate::repair::task::Repair;
+use crate::state_machine::SnapshotStore;
 use crate::state_machine::history::History;
-use crate::state_machine::{Digests, SnapshotStore};
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 
@@ -134,7 +134,6 @@ pub(super) struct Member {
     checkpointer: Arc<Checkpointer>,
     keeper: SnapshotStore,
     backups: Backups,
-    digests: Arc<Digests>,
     history: Arc<History>,
     refusal: Arc<Refusal>,
     responder: Responder,

@@ -85,8 +85,7 @@ impl Member {
         let (progress, rebuilder) = (state_machine.progress(), state_machine.rebuilder());
         let (checkpointer, keeper, busy) =
             (state_machine.checkpointer(), state_machine.keeper(), state_machine.busy());
-        let (awaited, digests, alarms) =
-            (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
+        let (awaited, alarms) = (state_machine.awaited(), state_machine.alarms());
 
         let (history, effects, quarantine) =
             (state_machine.history(), state_machine.effects(), state_machine.quarantine());
@@ -143,7 +142,6 @@ impl Member {
             commits,
             checkpointer,
             keeper,
-            digests,
             history,
             effects,
             quarantine,

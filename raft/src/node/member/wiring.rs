@@ -65,7 +65,7 @@ use crate::repair::rejoining::Rejoins;
 use crate::repair::task::Repair;
 use crate::report::logger::RaftLogger;
 use crate::state_machine::history::History;
-use crate::state_machine::{AppliedMetadata, Digests, Progress, SnapshotStore};
+use crate::state_machine::{AppliedMetadata, Progress, SnapshotStore};
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
 
@@ -91,7 +91,6 @@ pub(super) struct Components {
     pub(super) commits: Arc<Commits>,
     pub(super) checkpointer: Arc<Checkpointer>,
     pub(super) keeper: SnapshotStore,
-    pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(super) effects: Arc<EffectLog>,
     pub(super) quarantine: Arc<Quarantine>,
@@ -184,7 +183,6 @@ impl Components {
             rejoins,
             checkpointer: self.checkpointer,
             keeper: self.keeper,
-            digests: self.digests,
             history: self.history,
             refusal: Arc::new(refusal),
             responder,
@@ -442,9 +440,7 @@ impl Member {
         };
         let comparison = Comparison {
             replica: Arc::clone(&self.replica),
-            digests: Arc::clone(&self.digests),
             history: Arc::clone(&self.history),
-            checkpointer: Arc::clone(&self.checkpointer),
             alarms: Arc::clone(&self.alarms),
             refusal: Arc::clone(&self.refusal),
             storage: Arc::clone(&self.responder.storage.storage),

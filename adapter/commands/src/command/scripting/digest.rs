@@ -1,9 +1,7 @@
 //! The running digest: a hash of all writes that scripts have ever made.
 //!
-//! Each node runs every script itself, so a node that computes a different result (different libc or build, faulty
-//! memory) diverges permanently. To detect that, each run adds its writes to a hash chain. The chain is ordinary
-//! replicated data: it is committed or rolled back with the run, and included in snapshots. Nodes at the same applied
-//! index must have the same digest.
+//! Each run adds its writes to a hash chain, which is ordinary replicated data. So the comparison of all content finds a
+//! node whose scripts once computed another result, even if those keys have been overwritten since.
 //!
 //! Replies are not hashed, so releases that word an error differently still agree. The algorithm must be identical in
 //! all releases that can share a cluster.
@@ -46,7 +44,7 @@ pub(super) fn add(keyspace: &mut dyn KeyspaceMut, Written(written): Written) -> 
 }
 
 /// Decodes the stored digest: 0 if no script has written yet, `None` if it is malformed.
-pub(crate) fn decode(stored: Option<&[u8]>) -> Option<u64> {
+fn decode(stored: Option<&[u8]>) -> Option<u64> {
     stored.map_or(Some(0), |bytes| bytes.try_into().ok().map(u64::from_le_bytes))
 }
 

@@ -21,7 +21,7 @@
 pub mod calls;
 pub(super) mod clock;
 mod context;
-pub(crate) mod digest;
+pub(super) mod digest;
 mod eval;
 mod evaluated;
 mod functions;

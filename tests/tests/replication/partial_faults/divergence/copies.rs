@@ -58,7 +58,7 @@ fn assert_disputed(engine: Engine, copy: impl FnOnce(&mut Cluster)) -> Cluster {
     assert_kept();
     run(&cluster, RIGHT, "EVAL redis.call('SET','derived',redis.call('GET','k')) 0");
     wait_for("a verdict", || cluster.log(RIGHT).contains("different"));
-    // Long enough for another comparison of the effects and of the scripts' digests.
+    // Long enough for another comparison of the effects.
     sleep(Duration::from_millis(1200));
     assert_kept();
     run(&cluster, WRONG, "CONFIG SET raft.compare_interval 1s");
