@@ -19,7 +19,8 @@ CLIENTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules
 CARGO_OPTIMIZED = scripts/test-env scripts/optimized cargo
 OPTIMIZED_DIR = $(CARGO_TARGET_DIR)/optimized/debug
 RUN_TIERS = env $(CLIENTS) scripts/test-env scripts/tiers.py run
-RUN_TESTS = $(RUN_TIERS) test,test-all
+RUN_OPTIMIZED = env $(CLIENTS) scripts/test-env scripts/tiers.py run-optimized
+RUN_TESTS = $(RUN_OPTIMIZED) test,test-all
 
 PREFIX ?= /usr/local
 DIST ?= dist
@@ -221,7 +222,7 @@ test-rest:
 	@scripts/test-env scripts/tiers.py check $(REPORTS)/test $(REPORTS)/test-all
 
 unit: servers python node
-	$(RUN_TESTS) $(TESTS)
+	$(RUN_TIERS) test,test-all $(TESTS)
 
 .PHONY: test-upgrade test-plugin
 PREVIOUS = 2e1ef845
@@ -288,14 +289,14 @@ test-s3: deps-test-all
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
 stress: deps-test-all
-	TEST_PROFILE=prove $(RUN_TIERS) stress --no-capture
+	TEST_PROFILE=prove $(RUN_OPTIMIZED) stress --no-capture
 
 # Needs five times the data in TMPDIR. With KIWI_BIN and ENGINES=kiwi, it runs on real Kiwis.
 .PHONY: test-scale
 test-scale: export SCALE_MB ?= 800 8000
 test-scale: export ENGINES ?= embedded
 test-scale: deps-test-all
-	TEST_PROFILE=prove $(RUN_TIERS) test-scale --no-capture
+	TEST_PROFILE=prove $(RUN_OPTIMIZED) test-scale --no-capture
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again.
 # Network, disk and clock faults need root.

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Selects tests by tier. A tier is a make target, named in `#[ignore = "make TARGET: reason"]`; the default is `test`.
 
-tiers.py run TIER[,TIER] [ARGUMENT...]   runs these tiers, optimized; the arguments go to `cargo nextest run`
-tiers.py list TIER                       prints the names of a tier's tests
+tiers.py run TIER[,TIER] [ARGUMENT...]   runs these tiers on optimized servers; the arguments go to `cargo nextest run`
+tiers.py run-optimized ...               the same with optimized tests, for long runs whose clients must keep up
 tiers.py check LOG...                    verifies that these runs together passed each test of `make test-all` once
 """
 
@@ -18,6 +18,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 SCRIPTS = Path(__file__).resolve().parent
+
+# Small test targets that time the optimized libraries, or run the simulator.
+ALWAYS_OPTIMIZED = {"script::lua", "sim::seeds"}
+PROGRAMS = ["raft-proxy", "raft-proxy-redb", "kiwi-stand-in"]
 
 # Options of `cargo nextest run` that `cargo nextest list` rejects.
 RUN_OPTIONS = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
@@ -75,8 +79,16 @@ def select(tests: list[Test], tiers: list[str]) -> list[Test]:
     return unprivileged
 
 
-def run(tiers: list[str], arguments: list[str]) -> None:
-    """Optimizing is slow, so this builds only the servers and the targets that have a matching test."""
+def targets(tests: list[Test]) -> list[str]:
+    # tests/features/Cargo.toml explains this package.
+    options = {"--package=features"}
+    for package, _, target in (test.binary.partition("::") for test in tests):
+        options |= {f"--package={package}", f"--test={target}" if target else "--lib"}
+    return sorted(options)
+
+
+def run(tiers: list[str], arguments: list[str], optimizes_all: bool) -> None:
+    """Optimizing is slow, so the tests themselves are usually those that `make test` has built."""
     filters = RUN_OPTIONS.parse_known_args(arguments)[1]
     # An explicit `--run-ignored` reaches every tier.
     if any(argument.startswith("--run-ignored") for argument in arguments):
@@ -89,14 +101,17 @@ def run(tiers: list[str], arguments: list[str]) -> None:
         arguments = [scope, *arguments, *([] if "--" in arguments else ["--"]), *skips]
     if not selected:
         sys.exit("No test matches.")
-    # tests/features/Cargo.toml explains this package.
-    targets = {"--package=features"}
-    for package, _, target in (test.binary.partition("::") for test in selected):
-        targets |= {f"--package={package}", f"--test={target}" if target else "--lib"}
-    if "--package=tests" in targets:
-        servers = ["--bin=raft-proxy", "--bin=raft-proxy-redb", "--bin=kiwi-stand-in"]
-        subprocess.run([SCRIPTS / "optimized", "cargo", "build", "--locked", "--workspace", *servers], check=True)
-    os.execv(SCRIPTS / "optimized", ["optimized", str(SCRIPTS / "run-tests"), *targets, *arguments])
+    environment = dict(os.environ)
+    if any(test.binary.startswith("tests::") for test in selected):
+        programs = [f"--bin={program}" for program in PROGRAMS]
+        subprocess.run([SCRIPTS / "optimized", "cargo", "build", "--locked", "--workspace", *programs], check=True)
+        environment["BIN_DIR"] = f"{os.environ.get('CARGO_TARGET_DIR', SCRIPTS.parent / 'target')}/optimized/debug"
+    failed = False
+    for is_optimized in [False, True]:
+        if tests := [test for test in selected if (optimizes_all or test.binary in ALWAYS_OPTIMIZED) == is_optimized]:
+            command = [SCRIPTS / "optimized"] * is_optimized + [SCRIPTS / "run-tests"]
+            failed |= subprocess.run([*command, *targets(tests), *arguments], env=environment, check=False).returncode != 0
+    sys.exit(failed)
 
 
 def check(logs: list[str]) -> None:
@@ -115,10 +130,8 @@ def check(logs: list[str]) -> None:
 
 if __name__ == "__main__":
     match sys.argv[1:]:
-        case ["run", names, *rest]:
-            run(names.split(","), rest)
-        case ["list", name]:
-            print(*(test.name for test in list_tests() if test.tier == name), sep="\n")
+        case ["run" | "run-optimized" as how, names, *rest]:
+            run(names.split(","), rest, how == "run-optimized")
         case ["check", *rest]:
             check(rest)
         case _:

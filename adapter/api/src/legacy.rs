@@ -1,16 +1,9 @@
 //! The gates that every serving cluster has passed. Old log entries and old data still depend on them.
 
-// Version 2.
-
-/// Commands that are too large for one log entry are proposed in chunks.
-pub const WITH_CHUNKS: u16 = 2;
-
 // Version 3.
 
 /// Keys have revisions.
 pub const WITH_REVISIONS: u16 = 3;
-/// Commands may use databases other than 0.
-pub const WITH_DATABASES: u16 = 3;
 
 // Version 4.
 
@@ -49,14 +42,8 @@ pub const WITH_STREAMS: u16 = 4;
 pub const WITH_TICKETS: u16 = 5;
 /// The log holds subscription counts, cluster-wide settings, and the clock and usage of scripts.
 pub const WITH_SHARED_STATE: u16 = 5;
-/// A snapshot may be a checkpoint of the engine, which is sent without a known length.
-pub const WITH_CHECKPOINTS: u16 = 5;
 /// The position holds a running hash of the log.
 pub const WITH_HISTORY: u16 = 5;
-/// A new node may replace a member at the same address.
-pub const WITH_REJOIN: u16 = 5;
-/// The log is written to segment files.
-pub const WITH_SEGMENTS: u16 = 5;
 /// Small hashes and sets keep their order, and the engine writes its extended format.
 pub const WITH_ORDER: u16 = 5;
 /// Keys may be evicted.
@@ -102,8 +89,6 @@ pub const WITH_MISSING_KEY_WATCHES: u16 = 6;
 pub const WITH_CACHED_READ_SCRIPTS: u16 = 6;
 /// JSON paths may compare several values and have a blank after `$`, and their functions are type-checked.
 pub const WITH_CHECKED_PATHS: u16 = 6;
-/// A cluster can follow a selection of its sources' keys.
-pub const WITH_SOURCE_SELECTION: u16 = 6;
 /// `ENTRIESREAD` is limited to the entries that were added.
 pub const WITH_BOUNDED_ENTRIES_READ: u16 = 6;
 /// Scripts are charged for the table that `LCS` fills.
@@ -117,8 +102,6 @@ pub const WITH_RETRYABLE_REJECTIONS: u16 = 6;
 
 /// Each command is metered against the limits in its entry, and is rolled back if it exceeds one.
 pub const WITH_METER: u16 = 7;
-/// The index beside a Kiwi may archive the values that it evicts, and its snapshots are then checkpoints.
-pub const WITH_VALUE_ARCHIVE: u16 = 7;
 /// Clients are served during an adoption, which leaves users and settings usable.
 pub const WITH_LIVE_ADOPTION: u16 = 7;
 /// `RAFT.CLUSTER READONLY`.

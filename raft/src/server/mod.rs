@@ -255,8 +255,8 @@ impl Server {
             }
             path::HEALTH => Ok(node.health().answer(sender, &small(body).await?)?.into()),
             path::DIGESTS => {
-                let (behind, after): (Vec<u64>, Vec<u64>) = wire::decode(&small(body).await?)?;
-                Ok(wire::encode(&(node.digests(&behind), node.hashes(&after))).into())
+                let (_, after): (Vec<u64>, Vec<u64>) = wire::decode(&small(body).await?)?;
+                Ok(wire::encode(&(crate::network::NO_DIGESTS, node.hashes(&after))).into())
             }
             path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
             path::INTEGRITY => {

@@ -7,7 +7,6 @@ use adapter::Adapter;
 use metrics::Histogram;
 use tokio::sync::watch;
 
-use super::digests::Digests;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::quarantine::Quarantine;
@@ -33,7 +32,6 @@ pub(crate) struct Machine {
     /// Runs below this index are skipped, because a rebuild has already installed a snapshot that contains them.
     pub(crate) restored: AtomicU64,
     pub(crate) progress: watch::Sender<Progress>,
-    pub(crate) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(crate) effects: Arc<EffectLog>,
     pub(crate) quarantine: Arc<Quarantine>,

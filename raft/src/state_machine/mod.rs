@@ -8,7 +8,6 @@
 //! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | drops duplicate groups from a batch |
-//! | [`digests`] | recent values of the running digest |
 //! | [`chunk_assembler`] | reassembles chunked writes |
 //! | [`replay`] | applies archived entries outside any cluster |
 //! | [`rebuild`] | rebuilds the storage from the newest snapshot and the log |
@@ -19,7 +18,6 @@
 
 mod admission;
 mod chunk_assembler;
-mod digests;
 pub(crate) mod machine;
 mod prepared;
 pub(crate) mod rebuild;
@@ -42,8 +40,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::chunk_assembler::ChunkAssembler;
-use self::digests::DIGEST_INTERVAL;
-pub(crate) use self::digests::Digests;
 use self::machine::Machine;
 use self::rebuild::Rebuilder;
 use crate::applied_metadata::{AppliedMetadata, MarkError};
@@ -70,6 +66,8 @@ use crate::{TypeConfig, version};
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
+/// A run also ends at each multiple of this index.
+const MAX_RUN_ENTRIES: u64 = 256;
 
 /// The state machine cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -181,7 +179,6 @@ impl KiwiStateMachine {
                 log,
                 restored: AtomicU64::new(0),
                 progress,
-                digests: Arc::default(),
                 history,
                 watermark,
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
@@ -245,11 +242,6 @@ impl KiwiStateMachine {
     /// The handle to this node's snapshots.
     pub(crate) fn snapshots(&self) -> SnapshotStore {
         SnapshotStore { shared: Arc::clone(&self.shared.snapshots) }
-    }
-
-    /// The recent running digests of scripts.
-    pub(crate) fn digests(&self) -> Arc<Digests> {
-        Arc::clone(&self.shared.digests)
     }
 
     /// The recent running hashes of the applied log.
@@ -347,8 +339,8 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             }
             run_bytes += more;
             let index = entry.log_id.index;
-            let ends_run = index.is_multiple_of(DIGEST_INTERVAL) || self.shared.read_views.is_awaited(index);
             run.push(entry);
+            let ends_run = index.is_multiple_of(MAX_RUN_ENTRIES) || self.shared.read_views.is_awaited(index);
             if ends_run {
                 self.apply_run(std::mem::take(&mut run), &mut replies).await?;
                 run_bytes = 0;
@@ -385,7 +377,6 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let synced = std::fs::File::open(&snapshot.path).and_then(|file| file.sync_all());
         synced.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
-        self.shared.digests.forget();
         self.shared.effects.forget_upto(u64::MAX);
         let installed = self.install(&snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark =

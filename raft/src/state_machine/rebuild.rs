@@ -126,7 +126,6 @@ pub(crate) struct Replay<'m> {
 
 impl<'m> Replay<'m> {
     pub(crate) async fn begin(shared: &'m Machine) -> Result<Self, RebuildError> {
-        shared.digests.forget();
         let mark = loop {
             match install(shared).await {
                 Err(RebuildError::Storage(error @ adapter::StorageError::DiskFull(_))) => {

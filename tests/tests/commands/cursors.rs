@@ -12,7 +12,6 @@ const FILL: &str = "for n = 1, 600 do redis.call('SET', 'k' .. n, 1) redis.call(
 fn a_cursor_survives_a_conversion_to_a_number_and_back() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine]);
-        cluster.wait_for_newest_version();
         let mut client = Client::connect(cluster.nodes[0].port);
         client.call(&[b"EVAL", FILL.as_bytes(), b"0"]);
         for (scan, items) in

@@ -13,7 +13,6 @@ use tests::stock::{Flavor, Stock};
 
 fn start(engines: &[Engine]) -> (Cluster, u16) {
     let cluster = Cluster::start(engines);
-    cluster.wait_for_newest_version();
     let port = cluster.nodes[0].port;
     (cluster, port)
 }

@@ -279,7 +279,6 @@ fn every_surface_shows_the_same_conditions() {
 #[test]
 fn the_presets_give_no_more_than_their_purpose_needs() {
     let cluster = Cluster::start(&[tests::engine::Engine::Embedded]);
-    cluster.wait_for_newest_version();
     let port = cluster.nodes[0].port;
     for (user, allowed, denied) in [
         ("app", "FUNCTION LOAD code; PUBLISH news 1", "FLUSHALL"),

@@ -100,7 +100,6 @@ use crate::replica::Replica;
 use crate::replication::commits::Commits;
 use crate::report::alarms::Alarms;
 use crate::snapshot::store::SnapshotStore;
-use crate::state_machine::Digests;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 
@@ -137,7 +136,6 @@ pub(super) struct Member {
     read_views: Arc<ReadViews>,
     snapshots: SnapshotStore,
     backups: Backups,
-    digests: Arc<Digests>,
     history: Arc<History>,
     refusal: Arc<Refusal>,
     responder: Responder,

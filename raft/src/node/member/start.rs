@@ -80,8 +80,7 @@ impl Member {
             (state_machine.progress(), state_machine.rebuilder(), state_machine.machine());
         let (read_views, snapshots, busy) =
             (state_machine.read_views(), state_machine.snapshots(), state_machine.busy());
-        let (awaited, digests, alarms) =
-            (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
+        let (awaited, alarms) = (state_machine.awaited(), state_machine.alarms());
 
         let (history, effects, quarantine) =
             (state_machine.history(), state_machine.effects(), state_machine.quarantine());
@@ -139,7 +138,6 @@ impl Member {
             read_views,
             machine,
             snapshots,
-            digests,
             history,
             effects,
             quarantine,

@@ -68,7 +68,6 @@ use crate::replication::matched::Matched;
 use crate::report::alarms::Alarms;
 use crate::report::logger::RaftLogger;
 use crate::snapshot::store::SnapshotStore;
-use crate::state_machine::Digests;
 use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
@@ -96,7 +95,6 @@ pub(super) struct Components {
     pub(super) read_views: Arc<ReadViews>,
     pub(super) machine: Arc<Machine>,
     pub(super) snapshots: SnapshotStore,
-    pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(super) effects: Arc<EffectLog>,
     pub(super) quarantine: Arc<Quarantine>,
@@ -187,7 +185,6 @@ impl Components {
             rejoins,
             read_views: self.read_views,
             snapshots: self.snapshots,
-            digests: self.digests,
             history: self.history,
             refusal: Arc::new(refusal),
             responder,
@@ -443,9 +440,7 @@ impl Member {
         };
         let comparison = Comparison {
             replica: Arc::clone(&self.replica),
-            digests: Arc::clone(&self.digests),
             history: Arc::clone(&self.history),
-            read_views: Arc::clone(&self.read_views),
             alarms: Arc::clone(&self.alarms),
             refusal: Arc::clone(&self.refusal),
             storage: Arc::clone(&self.responder.storage.storage),

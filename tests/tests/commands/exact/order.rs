@@ -44,7 +44,6 @@ fn small_hashes_and_integer_sets_come_in_the_order_of_redis() {
 #[test]
 fn every_node_keeps_the_order_through_a_restart() {
     let mut cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
-    cluster.wait_for_newest_version();
     Client::connect(cluster.nodes[0].port).check(&[
         ("HSET b tokens 5 last_refill 1 a 2", ":3"),
         ("HSET b last_refill 7", ":0"),

@@ -21,7 +21,6 @@ use tests::stock::{Flavor, Stock};
 /// A single-node cluster. With Kiwi storage, it is configured to fetch values from Kiwi.
 fn node(engine: Engine) -> Cluster {
     let cluster = Cluster::start_with(&[engine], if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] });
-    cluster.wait_for_newest_version();
     cluster
 }
 

@@ -257,7 +257,6 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
 fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine], &[("limits.replica_backlog_bytes", "64KiB")]);
-        cluster.wait_for_newest_version();
         let port = cluster.nodes[0].port;
         let (mut client, replicas) =
             (Client::connect(port), Flavor::ALL.map(|flavor| replica_of(flavor, port)));
@@ -279,7 +278,6 @@ fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
 fn a_replica_does_not_resume_near_its_output_limit() {
     let settings = [("limits.client_output", "replica 2mb 0 0"), ("limits.replica_backlog_bytes", "16MiB")];
     let cluster = Cluster::start_with(&[Engine::Embedded], &settings);
-    cluster.wait_for_newest_version();
     let port = cluster.nodes[0].port;
     let (mut client, replicas) = (Client::connect(port), [replica_of(Flavor::Redis7, port)]);
     catch_up(port, &replicas);

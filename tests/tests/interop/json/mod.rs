@@ -14,7 +14,6 @@ const WRONG_TYPE: &str = "-WRONGTYPE Operation against a key holding the wrong k
 
 fn start(engines: &[Engine]) -> Cluster {
     let cluster = Cluster::start_with(engines, &ALL_ON_KIWI);
-    cluster.wait_for_newest_version();
     cluster.settle();
     cluster
 }

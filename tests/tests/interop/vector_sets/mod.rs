@@ -22,7 +22,6 @@ const DIMENSION: usize = 70;
 
 fn node(engine: Engine) -> (Cluster, u16) {
     let cluster = Cluster::start(&[engine]);
-    cluster.wait_for_newest_version();
     let port = cluster.nodes[0].port;
     (cluster, port)
 }
@@ -225,7 +224,6 @@ fn a_server_without_vector_sets_is_refused_by_name() {
 #[ignore = "make test-all: interoperability suite"]
 fn a_replica_without_vector_sets_costs_no_snapshots_until_they_are_gone() {
     let cluster = Cluster::start(&[Engine::StandIn, Engine::Embedded]);
-    cluster.wait_for_newest_version();
     let [mut client, mut other] = [0, 1].map(|node| Client::connect(cluster.nodes[node].port));
     let fill: String = (0..5000).map(|number| format!(" k{number} v")).collect();
     client.check(&[

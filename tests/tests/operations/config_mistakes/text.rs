@@ -48,7 +48,6 @@ fn a_script_cannot_forge_a_log_line() {
 #[test]
 fn every_container_command_has_a_help_subcommand() {
     let cluster = Cluster::start(&[Embedded]);
-    cluster.wait_for_newest_version();
     let mut client = super::connect(&cluster, 0);
     let is_container =
         |spec: &&adapter::Spec| !spec.subcommands.is_empty() && !spec.flags.has(Flags::INTERNAL);
@@ -79,7 +78,6 @@ for client in single, cluster, sentinel:
         print('refused' if 'no permissions' in str(error) else error)
 ";
     let cluster = Cluster::start(&[Embedded]);
-    cluster.wait_for_newest_version();
     super::connect(&cluster, 0).check(&[("SET k v", "+OK")]);
     let port = cluster.nodes[0].port.to_string();
     let mut ctl = Command::new(binary());

@@ -15,7 +15,6 @@ fn an_elected_node_does_not_load_its_unapplied_log_at_once() {
     engine::on_each_kiwi(|engine| {
         let settings = [&ALL_ON_KIWI[..], &[("raft.entry_cache_bytes", "4MiB")]].concat();
         let mut cluster = Cluster::start_with(&[engine, Engine::Embedded, Engine::Embedded], &settings);
-        cluster.wait_for_newest_version();
         let () = ask(&mut cluster.connect(0), "SET count 0").unwrap();
         cluster.settle();
         let leader = cluster.leader_other_than(0);

@@ -84,7 +84,6 @@ fn a_script_without_a_dry_run_is_suspended_instead_of_rerun_for_each_value() {
     engine::on_each_kiwi(|engine| {
         // The embedded node needs no values, so it does not ask its peer to fetch any.
         let cluster = Cluster::start_with(&[engine, Embedded], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let client = &mut cluster.connect(1);
         set_chain(client);
         set_numbers(client, "sum", 5000);

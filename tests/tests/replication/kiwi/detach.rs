@@ -24,7 +24,6 @@ fn error_of(output: &Output) -> String {
 
 fn start(engine: Engine, lines: &[&str]) -> Cluster {
     let cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
-    cluster.wait_for_newest_version();
     cluster.settle();
     let mut client = cluster.connect(0);
     for line in lines {

@@ -10,7 +10,6 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 fn a_spliced_list_is_read_from_kiwi_and_written_anew() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start_with(&[engine, Engine::Embedded, Engine::Embedded], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let (mut model, mut rng) = (Vec::from_iter(0..2500_u64), tests::seed::rng());
         let () = cluster.connect(1).rpush("jobs", &model).unwrap();
         for round in 0..4 {

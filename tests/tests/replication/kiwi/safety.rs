@@ -164,7 +164,6 @@ fn shutdown_flushes_pending_changes_or_warns_that_they_remain() {
 #[test]
 fn the_backlog_counts_changes_that_are_only_in_memory() {
     let mut cluster = Cluster::start(&[Engine::StandIn]);
-    cluster.wait_for_newest_version();
     push_many(&cluster, 1000);
     cluster.settle();
     cluster.kiwi_mut(0).kill();
