@@ -130,7 +130,7 @@ async fn a_log_in_the_database_keeps_its_entries_and_state_and_is_converted_once
         assert_eq!(log.get_log_state().await.unwrap().last_purged_log_id, Some(id(1, 5)));
         assert!(log.try_get_log_entries(..).await.unwrap() == entries(1, 6..=40));
         let database = Database::open(&directory.path().join("log")).unwrap();
-        assert_eq!((database.meta("format"), database.meta("data")), (Ok(Some(4)), Ok(Some(data))));
+        assert_eq!((database.meta::<u32>("format"), database.meta("data")), (Ok(Some(4)), Ok(Some(data))));
         assert_eq!(database.has_entries(), Ok(false));
     }
 }
@@ -201,7 +201,7 @@ fn a_corrupt_entry_is_named_and_the_log_is_left_as_it_is() {
     old.db.put_cf(family, 4u64.to_be_bytes(), frame).unwrap();
     let directory = old.close();
     assert!(refusal(directory.path()).contains("entry 4: the entry is damaged"));
-    assert_eq!(Database::open(&directory.path().join("log")).unwrap().meta("format"), Ok(Some(2)));
+    assert_eq!(Database::open(&directory.path().join("log")).unwrap().meta::<u32>("format"), Ok(Some(2)));
 }
 
 #[test]
@@ -217,5 +217,5 @@ fn a_new_log_gets_the_database_that_the_previous_release_needs_and_is_locked() {
     let (log, path) = (open_log(directory.path(), options()).unwrap(), directory.path().join("log"));
     assert_eq!(open_log(directory.path(), options()).err(), Some(OpenError::Locked { path: path.clone() }));
     let database = Database::open(&path).unwrap();
-    assert_eq!((database.meta("format"), database.meta("data")), (Ok(Some(4)), Ok(Some(log.data()))));
+    assert_eq!((database.meta::<u32>("format"), database.meta("data")), (Ok(Some(4)), Ok(Some(log.data()))));
 }

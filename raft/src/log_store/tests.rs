@@ -76,9 +76,9 @@ fn copy_log(from: &Path, to: &Path) {
     }
 }
 
-/// Returns the path, content and approximate end of the first segment of a log that was opened once.
-fn first_segment(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
-    let path = data_dir.join("log/segment-00000001");
+/// Returns the path, content and approximate end of the segment that holds entry 1. The first one begins at index 0.
+fn segment(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
+    let path = data_dir.join("log/segment-00000002");
     let bytes = std::fs::read(&path).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     (path, bytes, end)
@@ -148,7 +148,7 @@ async fn a_torn_record_is_discarded_and_earlier_ones_are_kept() {
     append(&mut log, 1, 1..=4).await;
     append(&mut log, 1, 5..=5).await;
     let crashed = crash(directory.path());
-    let (path, mut bytes, end) = first_segment(crashed.path());
+    let (path, mut bytes, end) = segment(crashed.path());
     bytes[end - 30..].fill(0);
     std::fs::write(&path, bytes).unwrap();
     let mut again = open(crashed.path());
@@ -165,7 +165,7 @@ async fn corruption_before_the_tail_is_refused() {
         append(&mut log, 1, index..=index).await;
     }
     let crashed = crash(directory.path());
-    let (path, mut bytes, end) = first_segment(crashed.path());
+    let (path, mut bytes, end) = segment(crashed.path());
     let middle = (end + 4096) / 2;
     bytes[middle..middle + 16].iter_mut().for_each(|byte| *byte ^= 1);
     std::fs::write(&path, bytes).unwrap();

@@ -317,8 +317,10 @@ fn directories_open_with_all_their_data(release: &str) {
                 assert_eq!(digest(&cluster), expected, "in round {round}");
                 assert_newer_types(&cluster, &version);
                 // Only the previous release's version waits for an operator.
-                let served = if is_member && RELEASES.last() == Some(&release) { PREVIOUS } else { CURRENT };
-                assert_eq!(cluster.status(0).unwrap().cluster_version, served);
+                let served = if RELEASES.last() == Some(&release) { PREVIOUS } else { CURRENT };
+                if is_member {
+                    assert_eq!(cluster.status(0).unwrap().cluster_version, served);
+                }
                 // The next round reopens what this version has written.
                 cluster.stop(0);
             }

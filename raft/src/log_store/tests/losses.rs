@@ -24,7 +24,7 @@ async fn a_truncated_segment_is_not_mistaken_for_a_torn_write() {
     let crashed = crash_with_extent(directory.path());
     assert_eq!(indexes(&mut open_named(crashed.path(), log.data()).unwrap()).await.len(), 30);
     let crashed = crash_with_extent(directory.path());
-    let (path, bytes, end) = first_segment(crashed.path());
+    let (path, bytes, end) = segment(crashed.path());
     std::fs::write(path, &bytes[..(4096 + end) / 2]).unwrap();
     let before = std::fs::read(extent::path(crashed.path())).unwrap();
     for _ in 0..2 {
