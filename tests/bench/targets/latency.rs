@@ -69,7 +69,6 @@ pub(super) fn failover(plan: &Plan, table: &mut Table) {
 
 fn kill_leaders(plan: &Plan) -> Result<Measured, String> {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &plan.settings());
-    cluster.wait_for_newest_version();
     let term = |cluster: &Cluster| cluster.status(cluster.leader()).map_or(0, |status| status.term);
     let (first_term, mut pauses) = (term(&cluster), Vec::new());
     for kill in 0..plan.rounds(30, 10) {

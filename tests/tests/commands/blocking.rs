@@ -86,7 +86,6 @@ fn blocking_commands_match_redis() {
     engine::on_each(|engine| {
         let settings: &[(&str, &str)] = if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] };
         let cluster = Cluster::start_with(&[engine; 3], settings);
-        cluster.wait_for_newest_version();
         let redis = RedisServer::start_with_databases(16);
         for script in SCRIPTS {
             for protocol in [Protocol::Resp2, Protocol::Resp3] {
@@ -199,7 +198,6 @@ fn chain_of_blocked_clients_is_served_before_any_later_command() {
 #[test]
 fn unblock_timeout_and_disconnect_consume_no_element() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     let mut other = Client::connect(ports[0]);
     for (node, port) in ports.iter().enumerate() {
@@ -260,7 +258,6 @@ fn unblock_timeout_and_disconnect_consume_no_element() {
 fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
         for round in 0..2 {
             let leader = cluster.leader();
             let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
@@ -307,7 +304,6 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
 fn stream_readers_survive_failover_and_fail_when_their_group_is_deleted() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
         let leader = cluster.leader();
         let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
         let ports = cluster.ports();
@@ -370,7 +366,6 @@ fn stream_readers_survive_failover_and_fail_when_their_group_is_deleted() {
 fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
         let ports = cluster.ports();
         let (stop, next) = (AtomicBool::new(false), AtomicU64::new(0));
         let (pushed, got) = (Mutex::new(BTreeSet::new()), Mutex::new(BTreeSet::new()));
@@ -481,7 +476,6 @@ fn ten_thousand_waiting_clients_take_little_memory_and_no_time() {
 #[ignore = "make test-all: slow"]
 fn short_timeout_gets_a_reply_even_if_the_pop_finds_nothing() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     std::thread::scope(|scope| {
         for index in 0..12 {

@@ -185,7 +185,6 @@ fn databases_are_equal_on_all_nodes_after_restarts_and_snapshots() {
 fn spread(engine: Engine) {
     let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[engine; 3], &settings);
-    cluster.wait_for_newest_version();
     let fill = |cluster: &Cluster, node: usize, database: u8, from: usize| {
         let mut client = raw::Client::connect(cluster.nodes[node].port);
         assert_eq!(client.ask(&format!("SELECT {database}")), "+OK");

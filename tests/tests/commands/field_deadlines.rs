@@ -122,7 +122,6 @@ fn replicas_are_equal_while_fields_expire_under_load_and_through_a_failover() {
 
 fn expire_through_a_failover(engine: Engine) {
     let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    cluster.wait_for_newest_version();
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let ports = cluster.ports();
     let writers: Vec<_> = (0..6)

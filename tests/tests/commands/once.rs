@@ -15,7 +15,6 @@ use tests::raw::Client;
 fn every_node_returns_the_stored_reply_after_failover_and_flushall() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let mut clients: Vec<Client> = cluster.ports().into_iter().map(Client::connect).collect();
         clients[0].check(&[("RPUSH l a b c", ":3"), ("SET s x", "+OK")]);
         let id = clients[0].ask("RAFT.SESSION OPEN 600").replace('"', "");
@@ -88,7 +87,6 @@ fn insist(ports: &[u16], at: &mut usize, connection: &mut Connection, command: &
 #[ignore = "make test-all: slow"]
 fn retried_commands_are_applied_once_across_leader_kills() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     let (stop, steps) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut seen = Vec::new();

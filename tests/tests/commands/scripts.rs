@@ -288,7 +288,6 @@ const SOURCES: &[&str] = &[
 fn randomness_time_and_order_are_the_same_on_every_node() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let mut clients: Vec<Client> = cluster.ports().into_iter().map(Client::connect).collect();
         for number in 0..40 {
             clients[0].ask(&format!("SADD set member:{number}"));
@@ -313,7 +312,6 @@ fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushal
     engine::on_each(|engine| {
         let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
         let mut cluster = Cluster::start_with(&[engine; 3], &settings);
-        cluster.wait_for_newest_version();
         let away = (cluster.leader() + 1) % 3;
         cluster.stop(away);
         let mut client = Client::connect(cluster.nodes[cluster.leader()].port);
@@ -396,7 +394,6 @@ const RUNAWAYS: &[&str] = &[
 fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let leader = cluster.leader();
         let term = |node: usize| cluster.status(node).unwrap().term;
         let (before, follower) = (term(leader), (leader + 1) % 3);
@@ -447,7 +444,6 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
 #[ignore = "make test-all: slow"]
 fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     let source = "redis.call('RPUSH', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[1])";
     let workers: Vec<_> = (0..6)

@@ -19,9 +19,7 @@ use tests::raw::Client;
 use tests::stop_guard::StopGuard;
 
 fn start(engine: Engine) -> Cluster {
-    let cluster = Cluster::start(&[engine; 3]);
-    cluster.wait_for_newest_version();
-    cluster
+    Cluster::start(&[engine; 3])
 }
 
 /// The commands that clients interleave. None deletes a key that was missing when it was watched, because revisions

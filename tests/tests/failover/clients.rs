@@ -24,7 +24,6 @@ fn redis_cli_redis_py_and_redis_rs_work_on_the_leader_and_on_a_follower() {
 
 fn do_tours(engine: Engine) {
     let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
     for index in [leader, (leader + 1) % 3] {

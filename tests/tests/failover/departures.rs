@@ -41,7 +41,6 @@ fn a_leader_without_a_reachable_successor_tries_the_transfer_once() {
         ("raft.request_timeout", "300ms"),
     ];
     let mut cluster = Cluster::start_with(&[Embedded; 3], &timeouts);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     (1..3).for_each(|step| cluster.kill((leader + step) % 3));
     // The followers lag, so each transfer attempt times out.

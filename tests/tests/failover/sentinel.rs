@@ -75,7 +75,6 @@ fn both_ports_describe_the_cluster_and_announce_a_new_leader() {
 #[test]
 fn each_of_several_quick_switches_is_announced() {
     let cluster = Cluster::start(&[Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     wait_for("all addresses", || listed_ports(ports[0], "SENTINEL SENTINELS mymaster").len() == 2);
     let (mut old, mut client) = (cluster.leader(), Client::connect(ports[0]));

@@ -28,7 +28,6 @@ fn create_snapshot(cluster: &Cluster, index: usize) {
 fn a_follower_catches_up_from_a_checkpoint_and_keeps_no_second_copy() {
     let settings = [("raft.snapshot_log_bytes", "4MiB"), ("raft.keep_entries", "2")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let away = (leader + 1) % 3;
     cluster.kill(away);
@@ -63,7 +62,6 @@ fn a_follower_catches_up_from_a_checkpoint_and_keeps_no_second_copy() {
 fn a_crash_while_a_checkpoint_is_made_loses_nothing() {
     let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
-    cluster.wait_for_newest_version();
     let writers = Ledgers::start(6, &cluster.ports());
     for (index, step) in ["snapshot-written:2", "snapshot-published:2"].into_iter().enumerate() {
         cluster.kill(index);

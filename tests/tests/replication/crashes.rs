@@ -120,7 +120,6 @@ fn wait_for_list(cluster: &Cluster, index: usize, expected: &[&str]) {
 fn a_list_recovers_from_an_interrupted_replacement_and_from_a_trim_on_kiwi() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
         let (mut client, follower) = (cluster.connect(cluster.leader()), (cluster.leader() + 1) % 3);
         ask::<()>(&mut client, "RPUSH list a b c").unwrap();
         cluster.settle();

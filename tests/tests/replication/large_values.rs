@@ -68,7 +68,6 @@ fn beside_a_writer<T>(cluster: &Cluster, work: impl FnOnce() -> T) -> (Duration,
 fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
         let (leader, value) = (cluster.leader(), bytes(64 * MIB, 1));
         let before = term(&cluster);
         for (name, index) in [("through the leader", leader), ("through a follower", (leader + 1) % 3)] {
@@ -91,7 +90,6 @@ fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
 #[ignore = "make test-all: load"]
 fn commands_of_two_hundred_thousand_arguments_cause_no_election() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let before = term(&cluster);
     let mut connection = connect(&cluster, cluster.leader());
     many_arguments(&mut connection, 100_000);
@@ -126,7 +124,6 @@ fn wait_for_chunks(cluster: &Cluster, index: usize, before: u64) {
 #[ignore = "make test-all: load"]
 fn a_large_write_is_atomic_when_nodes_are_killed() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let value = bytes(48 * MIB, 2);
     // Kill a follower that has some of the chunks, and restart it before the last.
     let follower = (cluster.leader() + 1) % 3;
@@ -182,7 +179,6 @@ fn memory(pid: u32, what: &str) -> u64 {
 #[ignore = "make stress: takes gigabytes and a minute"]
 fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let before = term(&cluster);
     let leader = cluster.leader();
     for (name, index) in [("through the leader", leader), ("through a follower", (leader + 1) % 3)] {
@@ -205,7 +201,6 @@ fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
 #[ignore = "make stress: takes gigabytes and a minute"]
 fn every_size_up_to_the_largest_and_a_million_arguments_succeed_in_one_term() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let before = term(&cluster);
     let mut connection = connect(&cluster, cluster.leader());
     for size in [1, 3, 16, 64, 128, 256, 512] {

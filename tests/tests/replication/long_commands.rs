@@ -11,7 +11,6 @@ const PREPARED: &str = "applied a long command that was prepared in the backgrou
 #[ignore = "make test-all: slow"]
 fn a_large_write_and_a_copy_are_prepared_in_the_background_and_survive_a_crash() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let mut connection = cluster.connect((leader + 1) % 3);
     ask::<()>(&mut connection, "SET first 1").unwrap();

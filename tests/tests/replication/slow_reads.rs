@@ -13,7 +13,6 @@ const MAX_EXTRA_THREADS: usize = 100;
 /// Sends a pipeline on every connection, and checks that all are answered and the leader has not changed.
 fn assert_no_election(engine: Engine, fields: usize, request: &str, repeats: usize, reply_items: usize) {
     let cluster = Cluster::start(&[engine; 3]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let connect = |_| {
         let mut client = Client::connect(cluster.nodes[leader].port);

@@ -10,7 +10,6 @@ use super::{info, number, of_command};
 #[test]
 fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let mut clients: Vec<Client> = cluster.ports().into_iter().map(Client::connect).collect();

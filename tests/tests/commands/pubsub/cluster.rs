@@ -16,7 +16,6 @@ const MESSAGES: usize = 2000;
 
 fn nodes() -> (Cluster, Vec<u16>) {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    cluster.wait_for_newest_version();
     let ports = cluster.ports();
     (cluster, ports)
 }
@@ -188,7 +187,6 @@ fn restarted_member_does_not_replay_old_messages() {
 fn a_subscription_takes_effect_while_an_earlier_change_waits_for_the_log() {
     let timeouts = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "3s")];
     let cluster = Cluster::start_with(&[Engine::Embedded; 2], &timeouts);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let mut client = subscriber(cluster.ports()[leader], "old");
     cluster.signal(1 - leader, Signal::SIGSTOP);
@@ -210,7 +208,6 @@ fn a_subscription_takes_effect_while_an_earlier_change_waits_for_the_log() {
 fn plain_messages_reach_subscriptions_that_still_wait_for_the_log() {
     let timeouts = [("raft.election_timeout_min", "4s"), ("raft.election_timeout_max", "5s")];
     let cluster = Cluster::start_with(&[Engine::Embedded; 2], &timeouts);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let [mut client, mut publisher] = [(); 2].map(|()| Client::connect(cluster.ports()[1 - leader]));
     cluster.signal(leader, Signal::SIGSTOP);

@@ -16,9 +16,7 @@ use tests::raw::{Client, encode};
 use tests::talk::StepRunner;
 
 fn start(engine: Engine) -> Cluster {
-    let cluster = Cluster::start(&[engine; 3]);
-    cluster.wait_for_newest_version();
-    cluster
+    Cluster::start(&[engine; 3])
 }
 
 /// Turns tracking on after the node has applied all earlier writes. A write that is being applied when a node's first

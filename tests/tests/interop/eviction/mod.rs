@@ -53,7 +53,6 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
     const WRITTEN: usize = 1500;
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         cluster.settle();
         let leader = cluster.leader();
         let connect = |after: usize| Client::connect(cluster.nodes[(leader + after) % 3].port);

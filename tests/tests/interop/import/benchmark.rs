@@ -57,7 +57,6 @@ fn pipe(path: &Path, port: u16) -> Command {
 /// Loads a new cluster through its leader. Returns the seconds, and the loader's peak memory in MiB.
 fn measure(keys: usize, load: impl FnOnce(u16) -> Command) -> (f64, f64) {
     let cluster = Cluster::start(&[Embedded; 3]);
-    cluster.wait_for_newest_version();
     let port = cluster.nodes[cluster.leader()].port;
     let (started, mut peak) = (Instant::now(), 0);
     let mut loader = load(port).stdout(Stdio::null()).spawn().unwrap();

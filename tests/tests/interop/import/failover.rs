@@ -73,7 +73,6 @@ fn relay(node: u16, withheld: mpsc::Sender<TcpStream>) -> u16 {
 #[ignore = "make test-all: interoperability suite"]
 fn killing_the_leader_loses_and_repeats_nothing() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     wait_for("all client addresses to be known", || {
         cluster.members(leader).is_some_and(|members| members.iter().all(|member| !member.resp.is_empty()))

@@ -139,7 +139,6 @@ fn a_backup_is_restored_on_one_node_and_the_others_join_it() {
 #[test]
 fn a_sample_secret_does_not_keep_a_wiped_static_member_out() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
-    cluster.wait_for_newest_version();
     write(&cluster, 0, "SET kept 1");
     lose_volume(&mut cluster, 2);
     cluster.kill(0);

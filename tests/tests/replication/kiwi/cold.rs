@@ -42,7 +42,6 @@ fn scripts_sorts_and_transactions_fetch_before_they_are_proposed() {
     engine::on_each_kiwi(|engine| {
         // Short values stay in the index, among them the records that scripts keep for themselves.
         let cluster = Cluster::start_with(&[engine; 3], &[("storage.cache_size", "0")]);
-        cluster.wait_for_newest_version();
         let origin = (cluster.leader() + 1) % 3;
         let client = &mut cluster.connect(origin);
         for prefix in ["sum", "weight", "queued"] {

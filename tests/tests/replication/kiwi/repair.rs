@@ -22,7 +22,6 @@ const REBUILT: &str = "the storage has been rebuilt";
 
 fn tampered(engine: Engine) -> Cluster {
     let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    cluster.wait_for_newest_version();
     CASES.iter().for_each(|[write, ..]| ask(&mut cluster.connect(1), write).unwrap());
     cluster.settle();
     let mut kiwi = cluster.kiwi(0).connect();
@@ -128,7 +127,6 @@ fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configu
 fn up_to_256_lost_keys_are_repaired_in_place() {
     engine::on_each_kiwi(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-        cluster.wait_for_newest_version();
         let victim = (cluster.leader() + 1) % 3;
         let (mut client, mut kiwi) = (cluster.connect(victim), cluster.kiwi(victim).connect());
         let keys: Vec<usize> = (0..256).collect();

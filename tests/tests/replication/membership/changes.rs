@@ -148,7 +148,6 @@ fn ids_are_never_reused_even_after_a_restart_of_all_nodes() {
 #[test]
 fn a_repeated_change_is_not_acknowledged_until_it_is_committed() {
     let mut cluster = Cluster::start_with(&[EMBEDDED; 3], &[("raft.request_timeout", "1s")]);
-    cluster.wait_for_newest_version();
     cluster.settle();
     let leader = cluster.leader();
     let followers = [(leader + 1) % 3, (leader + 2) % 3];
