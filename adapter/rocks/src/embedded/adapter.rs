@@ -55,8 +55,9 @@ use crate::planner::{Part, likely_key};
 /// Larger runs, by commands or by bytes, move off the async worker thread.
 const SMALL_RUN_COMMANDS: u64 = 2048;
 const SMALL_RUN_BYTES: usize = 512 * 1024;
-/// The storage is flushed after applying for this long, which bounds the replay after a crash.
-const MAX_REPLAY_TIME: Duration = Duration::from_secs(2);
+/// The storage is flushed after applying for this long, which bounds the replay after a crash. Unit tests count what
+/// is flushed, which must not depend on the machine's speed.
+const MAX_REPLAY_TIME: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_secs(2) };
 
 /// Keys and values in RocksDB.
 pub struct EmbeddedAdapter {
