@@ -104,6 +104,14 @@ impl Cluster {
         cluster
     }
 
+    /// Divides the long timers of every node. See `adapter::failpoint`.
+    pub fn with_short_timers(mut self, divisor: u32) -> Self {
+        for node in &mut self.nodes {
+            node.environment.push(("SHORTEN_TIMERS".to_owned(), divisor.to_string()));
+        }
+        self
+    }
+
     /// Gives every node a listener for HTTP.
     pub fn with_http(mut self) -> Self {
         for node in &mut self.nodes {

@@ -5,7 +5,20 @@
 //! compiles to nothing.
 //!
 //! Likewise, with `PLANT_FAULTS=1`, a logged command whose last argument is `fault:panic`, `fault:abort`,
-//! `fault:overflow` or `fault:loop` fails in that way.
+//! `fault:overflow` or `fault:loop` fails in that way. With `SHORTEN_TIMERS=5`, each [`long_timer`] takes a fifth of its time.
+
+use std::time::Duration;
+
+/// The duration of a timer that a test would otherwise have to wait for.
+pub fn long_timer(duration: Duration) -> Duration {
+    use std::num::NonZeroU32;
+    use std::sync::LazyLock;
+
+    static DIVISOR: LazyLock<Option<NonZeroU32>> = LazyLock::new(|| {
+        std::env::var("SHORTEN_TIMERS").ok().filter(|_| cfg!(debug_assertions))?.parse().ok()
+    });
+    duration / DIVISOR.map_or(1, NonZeroU32::get)
+}
 
 /// Marks a failpoint.
 #[cfg(not(debug_assertions))]

@@ -6,6 +6,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use adapter::failpoint::long_timer;
+
 use super::event::{Kind, Record};
 
 /// The window within which similar events are aggregated.
@@ -57,7 +59,7 @@ impl Repeats {
                 None
             }
             None => {
-                self.0.insert(likeness, Group { until: now + WINDOW, times: 0, last: None });
+                self.0.insert(likeness, Group { until: now + long_timer(WINDOW), times: 0, last: None });
                 Some(record)
             }
         }

@@ -84,7 +84,7 @@ fn a_denied_command_is_recorded_without_its_values() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn logins_changes_backups_and_rejected_peers_are_recorded_without_secrets() {
-    let mut cluster = prepare(2, &[("audit.fsync", "true")]);
+    let mut cluster = prepare(2, &[("audit.fsync", "true")]).with_short_timers(3);
     cluster.launch_all();
     let (audit, port) = (file(&cluster, 0), cluster.nodes[0].port);
     let mut connection = cluster.connect(0);

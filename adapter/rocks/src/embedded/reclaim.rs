@@ -84,7 +84,7 @@ impl Reclaimer {
         let (peak, mut last) = (self.peak.load(Ordering::Relaxed), lock(&self.last));
         let is_small = peak.saturating_sub(live) >= MIN_DELETED.max(peak / DELETED_DIVISOR);
         last.shrunk_at = last.shrunk_at.or(Some(now)).filter(|_| is_small);
-        last.shrunk_at.is_some_and(|since| now - since >= DELETED_FOR)
+        last.shrunk_at.is_some_and(|since| now - since >= adapter_api::failpoint::long_timer(DELETED_FOR))
     }
 
     /// Compacts without regard to the pause, after any compaction that is running.

@@ -1,7 +1,6 @@
 //! The disk space of deleted data is returned.
 
 use std::process::Command;
-use std::time::Duration;
 
 use redis::Commands;
 use tests::ask::{ask, wait_for};
@@ -20,9 +19,10 @@ fn stored_mib(cluster: &Cluster) -> u64 {
 }
 
 /// A node with this many MiB in its files and its checkpoint. Returns all keys but one.
-fn filled(mib: usize) -> (Cluster, Vec<usize>) {
-    let (cluster, keys) = (Cluster::start(&[Engine::Embedded]), (mib << 20) / VALUE_BYTES);
-    cluster.wait_for_newest_version();
+fn filled(mib: usize, timer_divisor: u32) -> (Cluster, Vec<usize>) {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]).with_short_timers(timer_divisor);
+    cluster.launch_all();
+    let keys = (mib << 20) / VALUE_BYTES;
     fill(&mut cluster.connect(0), 0..keys, VALUE_BYTES);
     let () = ask(&mut cluster.connect(0), "SAVE").unwrap();
     assert!(stored_mib(&cluster) >= mib as u64);
@@ -32,13 +32,11 @@ fn filled(mib: usize) -> (Cluster, Vec<usize>) {
 #[test]
 #[ignore = "make test-all: slow"]
 fn deleted_and_expired_data_is_freed_unasked() {
-    let (cluster, keys) = filled(200);
+    let (cluster, keys) = filled(200, 15);
     let (mut connection, (deleted, expiring)) = (cluster.connect(0), keys.split_at(keys.len() / 2));
     let mut pipeline = redis::pipe();
     expiring.iter().for_each(|key| _ = pipeline.pexpire(key, 100));
     pipeline.del(deleted).exec(&mut connection).unwrap();
-    // The node first waits whether the data grows again.
-    std::thread::sleep(Duration::from_secs(15));
     wait_for("the space", || stored_mib(&cluster) < 10);
     assert_eq!(connection.strlen(0), Ok(VALUE_BYTES));
 }
@@ -46,7 +44,7 @@ fn deleted_and_expired_data_is_freed_unasked() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_small_deletion_is_freed_on_request() {
-    let (cluster, keys) = filled(32);
+    let (cluster, keys) = filled(32, 1);
     let () = cluster.connect(0).del(keys).unwrap();
     let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
     let output = Command::new(binary()).args(["ctl", "compact", "--addr", &address]).output().unwrap();
