@@ -211,15 +211,31 @@ test-all: servers test
 	@$(SUBMAKE) test-rest
 
 # What `test-all` adds. Its last step also reads the report of `make test`.
+# The process tests leave a third of the machine idle, which the checks that only compute take at the lowest priority.
 test-rest:
-	@mkdir -p $(REPORTS)
-	@$(PHASE) 'set up clients and linters' $(SUBMAKE) servers python node console-tools
-	@$(PHASE) 'linters' $(SUBMAKE) lint
+	@mkdir -p $(REPORTS) && rm -f $(REPORTS)/test-all*
+	@$(PHASE) 'set up clients and linters' $(SUBMAKE) clients
 	@$(PHASE) 'compile optimized' $(RUN_TIERS) test-all --no-run
-	@TEST_LOG=$(REPORTS)/test-all $(PHASE) 'remaining tests' $(RUN_TIERS) test-all
+	@nice -n 19 $(SUBMAKE) --keep-going slow-crate-tests lint-phase >$(REPORTS)/background 2>&1 & background=$$!; \
+	  TEST_LOG=$(REPORTS)/test-all $(PHASE) 'process tests' $(RUN_TIERS) test-all -E 'package(tests)'; status=$$?; \
+	  wait $$background || status=1; cat $(REPORTS)/background; exit $$status
 	@$(PHASE) 'walk-throughs' scripts/check-walkthroughs $(OPTIMIZED_DIR)/raft-proxy
 	@echo 'Time by phase:' && cat $(PHASE_LOG)
-	@scripts/test-env scripts/tiers.py check $(REPORTS)/test $(REPORTS)/test-all
+	@scripts/test-env scripts/tiers.py check $(REPORTS)/test $(REPORTS)/test-all $(REPORTS)/test-all-crates
+
+.PHONY: clients slow-crate-tests lint-phase record-times
+clients: servers python node console-tools
+
+slow-crate-tests:
+	@TEST_LOG=$(REPORTS)/test-all-crates $(PHASE) 'slow crate tests (background)' \
+	  $(RUN_TIERS) test-all -E 'not package(tests)' --test-threads 6
+
+lint-phase:
+	@$(PHASE) 'linters (background)' $(SUBMAKE) lint
+
+# Run it after `make test-all`. It leaves out the tests in the background, which would look as if they waited.
+record-times:
+	scripts/schedule.py record $(REPORTS)/test.times $(REPORTS)/test-all.times
 
 unit: servers python node
 	$(RUN_TIERS) test,test-all $(TESTS)

@@ -15,7 +15,7 @@ RECORDED = Path(__file__).resolve().parent.parent / ".config/test-times"
 # `test-threads` in .config/nextest.toml. The times were recorded on two cores.
 SLOTS, CORES = 12, 2
 # A shorter test is not recorded, and takes the default number of slots.
-MIN_SECONDS = 1.0
+MIN_SECONDS = 2.0
 
 
 class Times(NamedTuple):

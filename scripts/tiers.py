@@ -19,9 +19,9 @@ from typing import NamedTuple
 
 SCRIPTS = Path(__file__).resolve().parent
 
-# Small test targets that time the optimized libraries, or run the simulator.
-ALWAYS_OPTIMIZED = {"script::lua", "sim::seeds"}
-PROGRAMS = ["raft-proxy", "raft-proxy-redb", "kiwi-stand-in"]
+# Small test targets whose time goes into the libraries or the simulator, which are optimized anyway.
+ALWAYS_OPTIMIZED = {"script::lua", "sim::seeds", "fuzz::seeds", "custom-storage::conformance"}
+PROGRAMS = ["raft-proxy", "raft-proxy-redb", "kiwi-stand-in", "counted-proxy"]
 
 # Options of `cargo nextest run` that `cargo nextest list` rejects.
 RUN_OPTIONS = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
