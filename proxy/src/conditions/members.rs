@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft::health::Alarm;
 use raft::status::{MemberStatus, Role};
+use raft::version::PREVIOUS;
 
 use super::{Condition, kind};
 
@@ -28,6 +29,11 @@ pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
             (node.role != Role::Standalone && node.leader.is_none())
                 .then(|| kind::MEMBER_DOWN.on(id, "no leader")),
         );
+        found.extend((node.role == Role::Leader && node.cluster_version < PREVIOUS).then(|| {
+            let version = node.cluster_version;
+            kind::LOADING
+                .with(format!("commands are refused at cluster version {version}; see docs/upgrading.md"))
+        }));
         found.extend((node.busy.duration() >= Some(TOO_BUSY)).then(|| kind::BUSY.on(id, node.busy)));
     }
     found
@@ -56,5 +62,26 @@ pub(crate) fn unavailability(members: &[MemberStatus]) -> Option<Condition> {
         )
     } else {
         with_role(Role::Leader).is_none().then(|| kind::NO_LEADER.with("there is no leader"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::status::NodeStatus;
+
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn a_leader_below_the_previous_version_is_loading() {
+        let node = Fixture::start().await;
+        let member = node.shared.handle.members().await.remove(0);
+        for (cluster_version, expected) in [(PREVIOUS - 1, 1), (PREVIOUS, 0)] {
+            let (role, leader, cluster_id) = (Role::Leader, Some(member.id), "c".to_owned());
+            let status =
+                NodeStatus { role, leader, cluster_id, cluster_version, ..node.shared.handle.status() };
+            let members = [MemberStatus { voter: true, node: Some(status), ..member.clone() }];
+            assert_eq!(conditions(&members).len(), expected);
+        }
     }
 }
