@@ -64,7 +64,9 @@ fn convert(path: &Path, options: &Options) -> Result<bool, OpenError> {
             format => format.unwrap_or(1),
         };
         tracing::info!(format, "the Raft log is being converted to segment files");
-        OldLog::open(path, database, format, options)?.write_to(&unfinished, options)?;
+        let written = OldLog::open(path, database, format, options)?.write_to(&unfinished, options);
+        // The earlier release may have to start again, on a disk that this copy has filled.
+        written.inspect_err(|_| drop(fs::remove_dir_all(&unfinished)))?;
         failpoint::reached("log-conversion-written");
         durable_file::rename(&unfinished, &finished).map_err(failed)?;
         failpoint::reached("log-conversion-committed");

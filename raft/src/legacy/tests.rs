@@ -201,6 +201,7 @@ fn a_corrupt_entry_is_named_and_the_log_is_left_as_it_is() {
     old.db.put_cf(family, 4u64.to_be_bytes(), frame).unwrap();
     let directory = old.close();
     assert!(refusal(directory.path()).contains("entry 4: the entry is damaged"));
+    assert!(!directory.path().join("log/converting").exists());
     assert_eq!(Database::open(&directory.path().join("log")).unwrap().meta::<u32>("format"), Ok(Some(2)));
 }
 
