@@ -250,6 +250,25 @@ fn a_node_that_joined_before_finalization_can_be_rolled_back() {
     cluster.assert_equal_digests();
 }
 
+#[test]
+#[ignore = "make test-upgrade: needs the previous release"]
+fn each_release_is_rebuilt_from_the_other() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http();
+    cluster.nodes.iter_mut().for_each(|node| node.program = Some(previous_release()));
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    cluster.nodes[0].program = None;
+    replace_program(&mut cluster, 0, None);
+    for (index, source) in [(0, 1), (1, 0)] {
+        write_collections(&cluster, 2);
+        let rebuild = format!("RAFT.NODE REBUILD {}", cluster.nodes[source].id);
+        ask::<()>(&mut cluster.connect(index), &rebuild).unwrap();
+        wait_for("the rebuild", || cluster.metric(index, "storage_repairs_total") == 1.0);
+    }
+    write_collections(&cluster, 2);
+    cluster.assert_equal_digests();
+}
+
 /// The previous release writes the older data: version 4 has the log in RocksDB, and version 6 in segments.
 #[test]
 #[ignore = "make test-upgrade: needs the previous release"]

@@ -52,10 +52,7 @@ pub(crate) fn start() -> Cluster {
     cluster.wait_for_newest_version();
     cluster.settle();
     lead(&cluster, SHIPPED);
-    // Release 80ee39d, on which this test must find differing copies, does not know the option.
-    if cluster.status(SHIPPED).unwrap().newest_version > 5 {
-        ask::<()>(&mut cluster.connect(SHIPPED), "CONFIG SET raft.compare_interval 5s").unwrap();
-    }
+    ask::<()>(&mut cluster.connect(SHIPPED), "CONFIG SET raft.compare_interval 5s").unwrap();
     cluster
 }
 
