@@ -25,7 +25,8 @@ async fn a_truncated_segment_is_not_mistaken_for_a_torn_write() {
     assert_eq!(indexes(&mut open_named(crashed.path(), log.data()).unwrap()).await.len(), 30);
     let crashed = crash_with_extent(directory.path());
     let (path, bytes, end) = segment(crashed.path());
-    std::fs::write(path, &bytes[..(4096 + end) / 2]).unwrap();
+    // A file that ends within a block would be reported as damaged.
+    std::fs::write(path, &bytes[..end / 4096 * 4096]).unwrap();
     let before = std::fs::read(extent::path(crashed.path())).unwrap();
     for _ in 0..2 {
         let error = open_named(crashed.path(), log.data()).err().unwrap();
