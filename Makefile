@@ -40,6 +40,7 @@ help:
 	@echo '  make test           Runs the crate tests and the ordinary process tests.'
 	@echo '  make test-all       Also runs the linters and the slow tests. Needs conda; some tests need root.'
 	@echo '  make unit           Runs the tests that match TESTS=PATTERN, on optimized servers. Needs conda.'
+	@echo '  make record-times   Records the times of the last make test-all, by which tests are scheduled.'
 	@echo '  make lint           Checks formatting, lints, API documentation and links.'
 	@echo 'Build'
 	@echo '  make build          Builds $$CARGO_TARGET_DIR/release/raft-proxy.'
