@@ -6,5 +6,4 @@ pub mod acl;
 pub mod command;
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod transcript;

@@ -5,6 +5,7 @@
 //! Where RESP2 has a reply of its own, that comes first, followed by `or`.
 
 use adapter_api::Reply;
+use adapter_api::error::Outcome;
 use adapter_memory::MemoryKeyspace;
 
 use crate::command;
@@ -29,6 +30,21 @@ pub(crate) fn run(keyspace: &mut MemoryKeyspace, call: &str) -> String {
     let words: Vec<&[u8]> =
         call.split(' ').map(|word| if word == "\"\"" { b"" } else { word.as_bytes() }).collect();
     shown(&command::write(keyspace, &words, 7).unwrap_or_else(Reply::from))
+}
+
+/// The arguments of a command that has no blanks in them.
+pub(crate) fn words(line: &str) -> Vec<&[u8]> {
+    line.split(' ').map(str::as_bytes).collect()
+}
+
+/// Runs one command, and returns an error as a reply.
+pub(crate) fn call(keyspace: &mut MemoryKeyspace, line: &str) -> Reply {
+    command::write(keyspace, &words(line), 1).unwrap_or_else(Reply::from)
+}
+
+/// Runs one command as a log entry does.
+pub(crate) fn apply(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
+    command::run_in_entry(keyspace, Some(0), &words(line), 1, &mut command::ReadBudget::default())
 }
 
 pub(crate) fn shown(reply: &Reply) -> String {

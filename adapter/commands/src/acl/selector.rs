@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use adapter_api::Reply;
-use adapter_api::version::WITH_REVOKED_FIRST_ARGS;
 use bytes::Bytes;
 
 use super::commands::{Set, in_category};
 use super::rules::{RuleError, has_space};
 use crate::command::spec::CATEGORIES;
-use crate::command::{Named, Spec, by_full_name, glob};
+use crate::command::{Named, Spec, by_full_name, glob, legacy};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Selector {
@@ -20,9 +19,9 @@ pub(super) struct Selector {
     /// The command rules start with `+@all`, so future commands are allowed too.
     begins_with_all: bool,
     allowed: Set,
-    /// For an otherwise denied command, the first arguments that allow it, in lower case. Each has the cluster version
-    /// from which a later rule revokes it, if there is such a rule.
-    first_args: BTreeMap<&'static str, BTreeMap<Vec<u8>, Option<u16>>>,
+    /// For an otherwise denied command, the first arguments that allow it, in lower case. The flag is true if a later
+    /// rule has revoked one.
+    first_args: BTreeMap<&'static str, BTreeMap<Vec<u8>, bool>>,
     /// The command rules after the initial `+@all` or `-@all`. The flag is true for `+`.
     rules: Vec<(bool, String)>,
 }
@@ -209,7 +208,7 @@ impl Selector {
             return Err(RuleError::Syntax);
         }
         if spec.subcommands.is_empty() {
-            self.first_args.entry(spec.name).or_default().insert(first.to_ascii_lowercase(), None);
+            self.first_args.entry(spec.name).or_default().insert(first.to_ascii_lowercase(), false);
         } else {
             self.put(by_full_name(name).ok_or(RuleError::Unknown)?, true);
         }
@@ -227,7 +226,7 @@ impl Selector {
         for spec in in_category(category) {
             self.allowed.put(spec, is_allowed);
             for revoked in self.first_args.get_mut(spec.name).into_iter().flat_map(BTreeMap::values_mut) {
-                *revoked = Some(WITH_REVOKED_FIRST_ARGS);
+                *revoked = true;
             }
         }
     }
@@ -243,7 +242,8 @@ impl Selector {
     /// Whether a command may be called with these arguments, whatever keys and channels they name.
     pub(super) fn allows_command(&self, spec: &'static Spec, args: &[&[u8]], version: u16) -> bool {
         let first = || self.first_args.get(spec.name)?.get(&args.get(1)?.to_ascii_lowercase());
-        self.allowed.has(spec) || first().is_some_and(|revoked| revoked.is_none_or(|since| version < since))
+        self.allowed.has(spec)
+            || first().is_some_and(|revoked| !revoked || legacy::keeps_revoked_first_args(version))
     }
 
     pub(super) fn allows_key(&self, key: &[u8], access: Access) -> bool {

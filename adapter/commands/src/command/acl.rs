@@ -21,7 +21,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::attribution::BY;
 use super::scripting::SCRIPT;
 use super::wrappers;
-use super::{Call, Flags, Group, Keys, ReadBudget, Spec, in_database, legacy, resolve, run_in_entry};
+use super::{
+    Call, Flags, Group, Keys, ReadBudget, Spec, in_database, in_database_mut, legacy, resolve, run_in_entry,
+};
 use crate::acl::User;
 use crate::command::number::format_u64;
 
@@ -51,15 +53,7 @@ const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded
 
 /// The commands of this group.
 pub(super) static COMMANDS: &[Spec] = &[
-    Spec {
-        subcommands: ACL,
-        ..Spec::front("acl", -2, G, Flags::NONE).with(
-            Flags::NONE,
-            "6.0.0",
-            "Depends on subcommand.",
-            "A container for Access List Control commands.",
-        )
-    },
+    Spec::container("acl", G, ACL).doc("6.0.0", "A container for Access List Control commands."),
     Spec::read(ALL, 1, G, all).keys(Keys::None).with(
         Flags::INTERNAL,
         "7.2.0",
@@ -82,98 +76,54 @@ pub(super) static COMMANDS: &[Spec] = &[
 
 static ACL: &[Spec] = &[
     Spec::front("cat", -2, G, INSPECT)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(1) since the categories and commands are a fixed set.",
-            "Lists the ACL categories, or the commands inside a category.",
-        )
+        .doc("6.0.0", "Lists the ACL categories, or the commands inside a category.")
+        .costs("O(1) since the categories and commands are a fixed set.")
         .syntax("[category]"),
     Spec::front("deluser", -3, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(1) amortized time considering the typical user.",
-            "Deletes ACL users, and terminates their connections.",
-        )
+        .doc("6.0.0", "Deletes ACL users, and terminates their connections.")
+        .costs("O(1) amortized time considering the typical user.")
         .syntax("username...")
         .brought_by(WITH_USERS)
         .tips(EVERYWHERE),
     Spec::front("dryrun", -4, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "7.0.0",
-            "O(1).",
-            "Simulates the execution of a command by a user, without executing the command.",
-        )
+        .doc("7.0.0", "Simulates the execution of a command by a user, without executing the command.")
+        .costs("O(1).")
         .syntax("username command [arg...]"),
     Spec::front("genpass", -2, G, INSPECT)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(1)",
-            "Generates a pseudorandom, secure password that can be used to identify ACL users.",
-        )
+        .doc("6.0.0", "Generates a pseudorandom, secure password that can be used to identify ACL users.")
         .syntax("[bits:integer]"),
     Spec::front("getuser", 3, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(N). Where N is the number of password, command and pattern rules that the user has.",
-            "Lists the ACL rules of a user.",
-        )
+        .doc("6.0.0", "Lists the ACL rules of a user.")
+        .costs("O(N). Where N is the number of password, command and pattern rules that the user has.")
         .syntax("username")
         .history(&[
             ("6.2.0", "Added Pub/Sub channel patterns."),
             (
                 "7.0.0",
-                "Added selectors and changed the format of key and channel patterns from a list to their rule \
-                 representation.",
+                "Added selectors and changed the format of key and channel patterns from a list to their \
+                 rule representation.",
             ),
         ]),
-    Spec::front("help", 2, G, Flags::LOADING.or(Flags::STALE)).with(
-        Flags::NONE,
-        "6.0.0",
-        "O(1)",
-        "Returns helpful text about the different subcommands.",
-    ),
-    Spec::front("list", 2, G, MANAGE).with(
-        Flags::NONE,
-        "6.0.0",
-        OF_USERS,
-        "Dumps the effective rules in ACL file format.",
-    ),
-    Spec::front("load", 2, G, MANAGE).with(
-        Flags::NONE,
-        "6.0.0",
-        OF_USERS,
-        "Reloads the rules from the configured ACL file.",
-    )
-    .brought_by(WITH_USERS),
+    Spec::help(G, "6.0.0"),
+    Spec::front("list", 2, G, MANAGE)
+        .doc("6.0.0", "Dumps the effective rules in ACL file format.")
+        .costs(OF_USERS),
+    Spec::front("load", 2, G, MANAGE)
+        .doc("6.0.0", "Reloads the rules from the configured ACL file.")
+        .costs(OF_USERS)
+        .brought_by(WITH_USERS),
     Spec::front("log", -2, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(N) with N being the number of entries shown.",
-            "Lists recent security events generated due to ACL rules.",
-        )
+        .doc("6.0.0", "Lists recent security events generated due to ACL rules.")
+        .costs("O(N) with N being the number of entries shown.")
         .syntax("[operation(count:integer | RESET)]")
         .history(&[("7.2.0", "Added entry ID, timestamp created, and timestamp last updated.")]),
     Spec::front("save", 2, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            OF_USERS,
-            "Saves the effective ACL rules in the configured ACL file.",
-        )
+        .doc("6.0.0", "Saves the effective ACL rules in the configured ACL file.")
+        .costs(OF_USERS)
         .tips(EVERYWHERE),
     Spec::front("setuser", -3, G, MANAGE)
-        .with(
-            Flags::NONE,
-            "6.0.0",
-            "O(N). Where N is the number of rules provided.",
-            "Creates and modifies an ACL user and its rules.",
-        )
+        .doc("6.0.0", "Creates and modifies an ACL user and its rules.")
+        .costs("O(N). Where N is the number of rules provided.")
         .syntax("username [rule...]")
         .brought_by(WITH_USERS)
         .tips(EVERYWHERE)
@@ -181,13 +131,9 @@ static ACL: &[Spec] = &[
             ("6.2.0", "Added Pub/Sub channel patterns."),
             ("7.0.0", "Added selectors and key based permissions."),
         ]),
-    Spec::front("users", 2, G, MANAGE).with(Flags::NONE, "6.0.0", OF_USERS, "Lists all ACL users."),
-    Spec::front("whoami", 2, G, INSPECT).with(
-        Flags::NONE,
-        "6.0.0",
-        "O(1)",
-        "Returns the authenticated username of the current connection.",
-    ),
+    Spec::front("users", 2, G, MANAGE).doc("6.0.0", "Lists all ACL users.").costs(OF_USERS),
+    Spec::front("whoami", 2, G, INSPECT)
+        .doc("6.0.0", "Returns the authenticated username of the current connection."),
 ];
 
 /// A digest of the user's permissions, logged with each command that they admit.
@@ -260,11 +206,7 @@ fn all(keyspace: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
 }
 
 fn change(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let selected = keyspace.selected();
-    keyspace.select(USERS);
-    let done = change_selected(keyspace, call);
-    keyspace.select(selected);
-    done
+    in_database_mut(keyspace, USERS, |keyspace| change_selected(keyspace, call))
 }
 
 fn change_selected(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
@@ -314,7 +256,6 @@ fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_memory::MemoryKeyspace;
 

@@ -79,7 +79,6 @@ fn runs_script(spec: &Spec, args: &[&[u8]]) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::events::{Event, EventBuffer};
     use adapter_api::keyspace::DatabaseKey;

@@ -27,30 +27,20 @@ const WAITS: Flags = Flags::BLOCKING;
 
 /// The blocking list and sorted set commands.
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::write("blpop", -3, Group::List, blpop)
-        .keys(ALL_BUT_LAST)
-        .with(
-            WAITS,
-            "2.0.0",
-            "O(N) where N is the number of provided keys.",
-            "Removes and returns the first element in a list. Blocks until an element is available \
-             otherwise. Deletes the list if the last element was popped.",
-        )
-        .syntax("key... timeout")
-        .key("RW access delete")
-        .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")]),
-    Spec::write("brpop", -3, Group::List, brpop)
-        .keys(ALL_BUT_LAST)
-        .with(
-            WAITS,
-            "2.0.0",
-            "O(N) where N is the number of provided keys.",
-            "Removes and returns the last element in a list. Blocks until an element is available \
-             otherwise. Deletes the list if the last element was popped.",
-        )
-        .syntax("key... timeout")
-        .key("RW access delete")
-        .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")]),
+    pop_first(Spec::write("blpop", -3, Group::List, blpop)).with(
+        WAITS,
+        "2.0.0",
+        "O(N) where N is the number of provided keys.",
+        "Removes and returns the first element in a list. Blocks until an element is available \
+         otherwise. Deletes the list if the last element was popped.",
+    ),
+    pop_first(Spec::write("brpop", -3, Group::List, brpop)).with(
+        WAITS,
+        "2.0.0",
+        "O(N) where N is the number of provided keys.",
+        "Removes and returns the last element in a list. Blocks until an element is available \
+         otherwise. Deletes the list if the last element was popped.",
+    ),
     Spec::write("blmove", 6, Group::List, blmove)
         .keys(Keys::TWO)
         .with(
@@ -88,32 +78,22 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("timeout numkeys key... where(LEFT | RIGHT) [COUNT count]")
         .key("RW access delete"),
-    Spec::write("bzpopmin", -3, Group::SortedSet, bzpopmin)
-        .keys(ALL_BUT_LAST)
-        .with(
-            WAITS.or(Flags::FAST),
-            "5.0.0",
-            "O(log(N)) with N being the number of elements in the sorted set.",
-            "Removes and returns the member with the lowest score from one or more sorted sets. \
-             Blocks until a member is available otherwise. Deletes the sorted set if the last \
-             element was popped.",
-        )
-        .syntax("key... timeout")
-        .key("RW access delete")
-        .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")]),
-    Spec::write("bzpopmax", -3, Group::SortedSet, bzpopmax)
-        .keys(ALL_BUT_LAST)
-        .with(
-            WAITS.or(Flags::FAST),
-            "5.0.0",
-            "O(log(N)) with N being the number of elements in the sorted set.",
-            "Removes and returns the member with the highest score from one or more sorted sets. \
-             Blocks until a member available otherwise.  Deletes the sorted set if the last element \
-             was popped.",
-        )
-        .syntax("key... timeout")
-        .key("RW access delete")
-        .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")]),
+    pop_first(Spec::write("bzpopmin", -3, Group::SortedSet, bzpopmin)).with(
+        WAITS.or(Flags::FAST),
+        "5.0.0",
+        "O(log(N)) with N being the number of elements in the sorted set.",
+        "Removes and returns the member with the lowest score from one or more sorted sets. \
+         Blocks until a member is available otherwise. Deletes the sorted set if the last \
+         element was popped.",
+    ),
+    pop_first(Spec::write("bzpopmax", -3, Group::SortedSet, bzpopmax)).with(
+        WAITS.or(Flags::FAST),
+        "5.0.0",
+        "O(log(N)) with N being the number of elements in the sorted set.",
+        "Removes and returns the member with the highest score from one or more sorted sets. \
+         Blocks until a member available otherwise.  Deletes the sorted set if the last element \
+         was popped.",
+    ),
     Spec::write("bzmpop", -5, Group::SortedSet, bzmpop)
         .keys(COUNTED)
         .with(
@@ -127,6 +107,14 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("timeout numkeys key... where(MIN | MAX) [COUNT count]")
         .key("RW access delete"),
 ];
+
+/// A blocking pop from the first of several keys that is not empty.
+const fn pop_first(spec: Spec) -> Spec {
+    spec.keys(ALL_BUT_LAST)
+        .syntax("key... timeout")
+        .key("RW access delete")
+        .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")])
+}
 
 /// Whether the command blocks when no data is available.
 pub fn waits(spec: &Spec, args: &[&[u8]]) -> bool {
@@ -375,16 +363,12 @@ fn bzmpop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
     use crate::command::{lookup, write};
-
-    fn split(call: &str) -> Vec<&[u8]> {
-        call.split(' ').map(str::as_bytes).collect()
-    }
+    use crate::transcript::words as split;
 
     fn run(keyspace: &mut MemoryKeyspace, call: &[&[u8]]) -> Reply {
         write(keyspace, call, 1).unwrap_or_else(Reply::from)

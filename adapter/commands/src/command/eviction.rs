@@ -207,7 +207,6 @@ impl Sample {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::keyspace::SHARED_STATE;
     use adapter_memory::MemoryKeyspace;

@@ -20,7 +20,7 @@ pub use expire::MAX_FIELD_DEADLINE;
 
 use adapter_api::version::WITH_FIELD_EXPIRY;
 
-use crate::command::{Flags, Group, Spec};
+use crate::command::{Flags, Group, ReadFn, Spec, WriteFn};
 
 const FAST: Flags = Flags::FAST;
 const SLOW: Flags = Flags::SLOW;
@@ -143,78 +143,30 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key [options(count [WITHVALUES])]")
         .tips("nondeterministic_output"),
-    Spec::write("hexpire", -6, Group::Hash, expire::hexpire)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            WRITE_FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Set expiry for hash field using relative time to expire (seconds)",
-        )
-        .syntax("key seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
-        .key("RW update"),
-    Spec::write("hpexpire", -6, Group::Hash, expire::hpexpire)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            WRITE_FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Set expiry for hash field using relative time to expire (milliseconds)",
-        )
-        .syntax("key milliseconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
-        .key("RW update"),
-    Spec::write("hexpireat", -6, Group::Hash, expire::hexpireat)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            WRITE_FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Set expiry for hash field using an absolute Unix timestamp (seconds)",
-        )
-        .syntax("key unix-time-seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
-        .key("RW update"),
-    Spec::write("hpexpireat", -6, Group::Hash, expire::hpexpireat)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            WRITE_FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
-        )
-        .syntax("key unix-time-milliseconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
-        .key("RW update"),
+    set_expiry("hexpire", expire::hexpire)
+        .doc("7.4.0", "Set expiry for hash field using relative time to expire (seconds)")
+        .syntax("key seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)"),
+    set_expiry("hpexpire", expire::hpexpire)
+        .doc("7.4.0", "Set expiry for hash field using relative time to expire (milliseconds)")
+        .syntax("key milliseconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)"),
+    set_expiry("hexpireat", expire::hexpireat)
+        .doc("7.4.0", "Set expiry for hash field using an absolute Unix timestamp (seconds)")
+        .syntax("key unix-time-seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)"),
+    set_expiry("hpexpireat", expire::hpexpireat)
+        .doc("7.4.0", "Set expiry for hash field using an absolute Unix timestamp (milliseconds)")
+        .syntax("key unix-time-milliseconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)"),
     Spec::write("hpersist", -5, Group::Hash, expire::hpersist)
         .tells("hpersist")
         .brought_by(WITH_FIELD_EXPIRY)
         .with(FAST, "7.4.0", PER_FIELD, "Removes the expiration time for each specified field")
         .syntax("key FIELDS(numfields field...)")
         .key("RW update"),
-    Spec::read("httl", -5, Group::Hash, expire::httl)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(FAST, "7.4.0", PER_FIELD, "Returns the TTL in seconds of a hash field.")
-        .syntax("key FIELDS(numfields field...)"),
-    Spec::read("hpttl", -5, Group::Hash, expire::hpttl)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(FAST, "7.4.0", PER_FIELD, "Returns the TTL in milliseconds of a hash field.")
-        .syntax("key FIELDS(numfields field...)"),
-    Spec::read("hexpiretime", -5, Group::Hash, expire::hexpiretime)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Returns the expiration time of a hash field as a Unix timestamp, in seconds.",
-        )
-        .syntax("key FIELDS(numfields field...)"),
-    Spec::read("hpexpiretime", -5, Group::Hash, expire::hpexpiretime)
-        .brought_by(WITH_FIELD_EXPIRY)
-        .with(
-            FAST,
-            "7.4.0",
-            PER_FIELD,
-            "Returns the expiration time of a hash field as a Unix timestamp, in msec.",
-        )
-        .syntax("key FIELDS(numfields field...)"),
+    get_expiry("httl", expire::httl).doc("7.4.0", "Returns the TTL in seconds of a hash field."),
+    get_expiry("hpttl", expire::hpttl).doc("7.4.0", "Returns the TTL in milliseconds of a hash field."),
+    get_expiry("hexpiretime", expire::hexpiretime)
+        .doc("7.4.0", "Returns the expiration time of a hash field as a Unix timestamp, in seconds."),
+    get_expiry("hpexpiretime", expire::hpexpiretime)
+        .doc("7.4.0", "Returns the expiration time of a hash field as a Unix timestamp, in msec."),
     Spec::write("hgetex", -5, Group::Hash, combined::hgetex)
         .brought_by(WITH_FIELD_EXPIRY)
         .with(
@@ -248,6 +200,24 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key FIELDS(numfields field...)")
         .key("RW access delete"),
 ];
+
+/// `HEXPIRE` and its variants.
+const fn set_expiry(name: &'static str, run: WriteFn) -> Spec {
+    Spec::write(name, -6, Group::Hash, run)
+        .brought_by(WITH_FIELD_EXPIRY)
+        .flags(WRITE_FAST)
+        .costs(PER_FIELD)
+        .key("RW update")
+}
+
+/// `HTTL` and its variants.
+const fn get_expiry(name: &'static str, run: ReadFn) -> Spec {
+    Spec::read(name, -5, Group::Hash, run)
+        .brought_by(WITH_FIELD_EXPIRY)
+        .flags(FAST)
+        .costs(PER_FIELD)
+        .syntax("key FIELDS(numfields field...)")
+}
 
 #[cfg(test)]
 mod tests;

@@ -124,7 +124,6 @@ fn only_reads(spec: &Spec) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::batch::CommandBuffer;
     use adapter_api::keyspace::Keyspace;

@@ -14,7 +14,7 @@ use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Keyspace, KeyspaceMut,
 pub use adapter_api::version::WITH_MISSING_KEY_WATCHES as VERSION;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{Call, Flags, Group, Keys, Spec, in_database, in_database_mut};
+use super::{Call, Flags, Group, Keys, Spec, in_database, in_database_mut, legacy};
 
 /// The internal command that returns a token for each key.
 pub const WATCH: &str = "raft.watch";
@@ -44,12 +44,8 @@ pub(super) static COMMANDS: &[Spec] =
     &[Spec { flags: Flags::INTERNAL, ..Spec::write(WATCH, -2, Group::Transactions, watch) }
         .keys(Keys::ALL)
         .brought_by(VERSION)
-        .with(
-            Flags::NONE,
-            "7.2.0",
-            "O(N) where N is the number of keys",
-            "Watches missing keys for their creation.",
-        )];
+        .doc("7.2.0", "Watches missing keys for their creation.")
+        .costs("O(N) where N is the number of keys")];
 
 /// The name under which `RAFT.REVISION` and `raft.exec` find the token of a key.
 pub fn registration(database: u8, key: &[u8]) -> DatabaseKey {
@@ -118,7 +114,7 @@ fn oldest(keyspace: &dyn Keyspace, count: usize) -> Outcome<Vec<(Vec<u8>, f64)>>
 
 /// Starts to collect the keys that a batch creates.
 pub(super) fn begin_batch(keyspace: &mut dyn KeyspaceMut, version: u16) {
-    keyspace.gathered().created = (version >= VERSION).then(CreatedKeys::default);
+    keyspace.gathered().created = (!legacy::lacks_missing_key_watches(version)).then(CreatedKeys::default);
 }
 
 /// Brings the registry up to date, and stops collecting.
@@ -154,7 +150,7 @@ pub(super) fn remove_created(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
 
 /// Removes the registrations of the keys that swapping these databases may have made appear.
 pub(super) fn remove_swapped(keyspace: &mut dyn KeyspaceMut, databases: [u8; 2]) -> Outcome<()> {
-    if keyspace.cluster_version() < VERSION {
+    if legacy::lacks_missing_key_watches(keyspace.cluster_version()) {
         return Ok(());
     }
     in_database_mut(keyspace, SHARED_STATE, |keyspace| {
@@ -171,7 +167,6 @@ pub(super) fn remove_swapped(keyspace: &mut dyn KeyspaceMut, databases: [u8; 2])
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use adapter_api::batch::{Batch, CommandBuffer};
     use adapter_memory::MemoryKeyspace;

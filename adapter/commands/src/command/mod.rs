@@ -27,7 +27,7 @@ mod in_batch;
 mod introspection;
 pub mod json;
 pub mod key_spec;
-mod legacy;
+pub(crate) mod legacy;
 mod list;
 pub mod logged;
 pub mod long;
@@ -70,6 +70,7 @@ pub use entry_budget::DEFERRED;
 pub use in_batch::{apply_batch, run_batch};
 pub use legacy::version_of;
 pub use spec::{Flags, Group, Handler, Keys, Spec};
+use spec::{ReadFn, WriteFn};
 
 use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
@@ -379,7 +380,7 @@ pub fn write(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]], seed: u64) -> Outco
 fn run_write(
     keyspace: &mut dyn KeyspaceMut,
     spec: &Spec,
-    run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
+    run: WriteFn,
     call: &Call<'_>,
     budget: Option<&mut Budget>,
 ) -> Outcome<Reply> {

@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use super::arg::{is, parse_i64};
 use super::wrappers;
 use super::{
-    Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, legacy, resolve,
-    run_in_entry, text,
+    Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, in_database_mut, legacy,
+    resolve, run_in_entry, text,
 };
 use crate::command::random::SeededRng;
 
@@ -51,15 +51,8 @@ const NOT_DATA: Stop = Stop::text("ERR RAFT.ONCE runs only data commands, script
 
 /// The commands of this group.
 pub(super) static COMMANDS: &[Spec] = &[
-    Spec {
-        subcommands: SUB_SESSION,
-        ..Spec::front("raft.session", -2, Group::Sessions, Flags::NONE).with(
-            Flags::NONE,
-            "7.2.0",
-            "Depends on subcommand.",
-            "A container for session commands.",
-        )
-    },
+    Spec::container("raft.session", Group::Sessions, SUB_SESSION)
+        .doc("7.2.0", "A container for session commands."),
     Spec::nested(ONCE, -4, Group::Sessions, run_once)
         .keys(Keys::Found(wrappers::keys))
         .with(
@@ -76,12 +69,7 @@ static SUB_SESSION: &[Spec] = &[
         .keys(Keys::None)
         .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Closes a session.")
         .syntax("id"),
-    Spec::front("help", 2, Group::Cluster, Flags::LOADING.or(Flags::STALE)).with(
-        Flags::NONE,
-        "7.2.0",
-        "O(1)",
-        "Returns helpful text about the different subcommands.",
-    ),
+    Spec::help(Group::Cluster, "7.2.0"),
     Spec::write("open", -2, Group::Sessions, open)
         .keys(Keys::None)
         .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Opens a session.")
@@ -138,18 +126,6 @@ impl Session {
     }
 }
 
-/// Runs `work` with the session database selected.
-fn in_session_database<T>(
-    keyspace: &mut dyn KeyspaceMut,
-    work: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<T>,
-) -> Outcome<T> {
-    let selected = keyspace.selected();
-    keyspace.select(SESSIONS);
-    let result = work(keyspace);
-    keyspace.select(selected);
-    result
-}
-
 /// `RAFT.SESSION OPEN [ttl]`
 fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let version = keyspace.cluster_version();
@@ -160,7 +136,7 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
             .ok_or_else(|| legacy::worded(INVALID_TTL, version))?,
         _ => return Err(text::SYNTAX),
     };
-    in_session_database(keyspace, |keyspace| {
+    in_database_mut(keyspace, SESSIONS, |keyspace| {
         if keyspace.key_count()? >= MAX_SESSIONS {
             return Err(legacy::worded(TOO_MANY_SESSIONS, version));
         }
@@ -174,7 +150,7 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
 
 /// `RAFT.SESSION CLOSE id`
 fn close(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let was_there = in_session_database(keyspace, |keyspace| keyspace.remove(call.arg(2)))?;
+    let was_there = in_database_mut(keyspace, SESSIONS, |keyspace| keyspace.remove(call.arg(2)))?;
     Ok(Reply::Integer(was_there.into()))
 }
 
@@ -216,12 +192,12 @@ fn is_rejection(outcome: &Outcome<Reply>) -> bool {
 fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let (id, sequence, inner) =
         (call.arg(1), sequence(call.arg(2), keyspace.cluster_version())?, call.from(INNER));
-    let mut session = in_session_database(keyspace, |keyspace| Session::read(keyspace, id))?;
+    let mut session = in_database_mut(keyspace, SESSIONS, |keyspace| Session::read(keyspace, id))?;
     if sequence < session.sequence {
         return Err(STALE_SEQUENCE);
     }
     if sequence == session.sequence {
-        in_session_database(keyspace, |keyspace| session.write(keyspace, id))?;
+        in_database_mut(keyspace, SESSIONS, |keyspace| session.write(keyspace, id))?;
         return room.take(session.reply.again()?);
     }
     let database = keyspace.selected();
@@ -239,23 +215,18 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
     if !reads && !is_rejected {
         (session.sequence, session.reply) = (sequence, StoredReply::of(&reply));
     }
-    in_session_database(keyspace, |keyspace| session.write(keyspace, id))?;
+    in_database_mut(keyspace, SESSIONS, |keyspace| session.write(keyspace, id))?;
     Ok(reply)
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
     use crate::command::scripting::{SCRIPT, ScriptContext};
-
-    fn run(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
-        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadBudget::default())
-    }
+    use crate::transcript::{apply as run, words};
 
     fn opened(ttl: &str) -> (MemoryKeyspace, String) {
         let mut keyspace = MemoryKeyspace::new(1000);
@@ -370,10 +341,7 @@ mod tests {
 
     #[test]
     fn invalid_sequence_numbers_and_non_data_commands_are_rejected_before_proposal() {
-        let refused = |line: &str| {
-            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            error(call_of_once(&args).map(|_| Reply::Null))
-        };
+        let refused = |line: &str| error(call_of_once(&words(line)).map(|_| Reply::Null));
         for sequence in ["0", "-1", "x", "1.5", "99999999999999999999"] {
             assert!(refused(&format!("RAFT.ONCE s {sequence} INCR n")).contains("a positive integer"));
         }
@@ -387,7 +355,7 @@ mod tests {
         for ttl in ["0", "x", "2592001"] {
             assert!(run(&mut MemoryKeyspace::new(1), &format!("RAFT.SESSION OPEN {ttl}")).is_err(), "{ttl}");
         }
-        let keys = |line: &str| wrappers::keys(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let keys = |line: &str| wrappers::keys(&words(line));
         assert_eq!(keys("RAFT.ONCE s 1 MSET x 1 y 2"), [4, 6]);
     }
 

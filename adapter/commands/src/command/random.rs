@@ -190,7 +190,6 @@ fn collect(visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {
     use super::*;
 

@@ -230,16 +230,11 @@ fn conditions_of_exec<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Vec<Condition<'b>
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
-
-    fn run(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
-        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadBudget::default())
-    }
+    use crate::transcript::{apply as run, words};
 
     fn keyspace() -> MemoryKeyspace {
         let mut keyspace = MemoryKeyspace::new(1000);
@@ -269,7 +264,7 @@ mod tests {
         assert_eq!(run(&mut keyspace, "RAFT.IF k 7 THEN INCRBY 7 3").unwrap(), Reply::Integer(3));
         assert_eq!(run(&mut keyspace, "RAFT.IF then 0 k 7 then APPEND 9 5").unwrap(), Reply::Integer(1));
         assert!(run(&mut keyspace, "RAFT.IF k 7 INCRBY 7 3").is_err(), "'3' is no command");
-        let keys = |line: &str| wrappers::keys(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let keys = |line: &str| wrappers::keys(&words(line));
         assert_eq!(keys("RAFT.IF k 7 l 8 SET x 1"), [1, 3, 6]);
         assert_eq!(keys("RAFT.IF k 7 THEN MSET x 1 y 2"), [1, 5, 7]);
     }

@@ -215,15 +215,11 @@ impl<'a> Pager<'a> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {
     use super::*;
+    use crate::transcript::words as args;
     use adapter_api::version::WITH_LUA_CURSORS;
     use adapter_memory::MemoryKeyspace;
-
-    fn args(text: &str) -> Vec<&[u8]> {
-        text.split(' ').map(str::as_bytes).collect()
-    }
 
     fn scan_args(from: u64, pattern: Option<&[u8]>, count: usize) -> ScanArgs<'_> {
         ScanArgs { from: Some(Point(from)), pattern, count, kind_filter: None, names_only: false }

@@ -6,15 +6,9 @@ use crate::command::{Flags, Group, Spec};
 
 const LOOKUP: Flags = Flags::STALE.or(Flags::LOADING).or(Flags::NOSCRIPT);
 
-pub(super) static COMMANDS: &[Spec] = &[Spec {
-    subcommands: SENTINEL,
-    ..Spec::front("sentinel", -2, Group::Cluster, Flags::NONE).brought_by(VERSION).with(
-        Flags::NONE,
-        "2.8.4",
-        "Depends on subcommand.",
-        "A container for Redis Sentinel commands.",
-    )
-}];
+pub(super) static COMMANDS: &[Spec] = &[Spec::container("sentinel", Group::Cluster, SENTINEL)
+    .brought_by(VERSION)
+    .doc("2.8.4", "A container for Redis Sentinel commands.")];
 
 static SENTINEL: &[Spec] = &[
     sub("ckquorum", 3, LOOKUP, "Checks that a majority of the voters is reachable.").syntax("name"),
@@ -30,10 +24,8 @@ static SENTINEL: &[Spec] = &[
 ];
 
 const fn sub(name: &'static str, arity: i16, flags: Flags, summary: &'static str) -> Spec {
-    Spec::front(name, arity, Group::Cluster, flags).brought_by(VERSION).with(
-        Flags::NONE,
-        "2.8.4",
-        "O(N) where N is the number of nodes",
-        summary,
-    )
+    Spec::front(name, arity, Group::Cluster, flags)
+        .brought_by(VERSION)
+        .doc("2.8.4", summary)
+        .costs("O(N) where N is the number of nodes")
 }

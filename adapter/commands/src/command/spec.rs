@@ -7,7 +7,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 
 use crate::command::key_spec::{self, KeyUse};
 use crate::command::syntax::{self, Argument};
-use crate::command::{Call, ReadBudget};
+use crate::command::{Call, ReadBudget, legacy};
 
 /// An entry of the command table.
 #[derive(Debug)]
@@ -52,15 +52,19 @@ pub struct Spec {
     pub own_categories: Option<&'static str>,
 }
 
+pub(super) type ReadFn = fn(&dyn Keyspace, &Call<'_>) -> Outcome<Reply>;
+pub(super) type WriteFn = fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>;
+type NestedFn = fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadBudget) -> Outcome<Reply>;
+
 /// The implementation of a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Handler {
     /// Reads; never changes anything.
-    Read(fn(&dyn Keyspace, &Call<'_>) -> Outcome<Reply>),
+    Read(ReadFn),
     /// May write; goes through the log.
-    Write(fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>),
+    Write(WriteFn),
     /// Runs other commands; goes through the log. The replies of nested reads share one size budget.
-    Nested(fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadBudget) -> Outcome<Reply>),
+    Nested(NestedFn),
     /// Served by the proxy: connection, server and cluster commands, and containers of subcommands.
     Front,
 }
@@ -297,38 +301,34 @@ impl Group {
 impl Spec {
     /// A command that reads data. The rest is set with struct update syntax:
     /// `Spec { keys: Keys::ALL, ..Spec::read("mget", -2, Group::String, run) }`.
-    pub const fn read(
-        name: &'static str,
-        arity: i16,
-        group: Group,
-        run: fn(&dyn Keyspace, &Call<'_>) -> Outcome<Reply>,
-    ) -> Self {
+    pub const fn read(name: &'static str, arity: i16, group: Group, run: ReadFn) -> Self {
         Self::new(name, arity, Flags::READONLY, Keys::ONE, group, Handler::Read(run))
     }
 
     /// A command that may write data.
-    pub const fn write(
-        name: &'static str,
-        arity: i16,
-        group: Group,
-        run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
-    ) -> Self {
+    pub const fn write(name: &'static str, arity: i16, group: Group, run: WriteFn) -> Self {
         Self::new(name, arity, Flags::WRITE, Keys::ONE, group, Handler::Write(run))
     }
 
     /// A command that runs others, which may write data.
-    pub const fn nested(
-        name: &'static str,
-        arity: i16,
-        group: Group,
-        run: fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadBudget) -> Outcome<Reply>,
-    ) -> Self {
+    pub const fn nested(name: &'static str, arity: i16, group: Group, run: NestedFn) -> Self {
         Self::new(name, arity, Flags::WRITE, Keys::ONE, group, Handler::Nested(run))
     }
 
     /// A command that the proxy serves locally.
     pub const fn front(name: &'static str, arity: i16, group: Group, flags: Flags) -> Self {
         Self::new(name, arity, flags, Keys::None, group, Handler::Front)
+    }
+
+    /// A command that only holds its subcommands.
+    pub(crate) const fn container(name: &'static str, group: Group, subcommands: &'static [Spec]) -> Self {
+        Self { subcommands, ..Self::front(name, -2, group, Flags::NONE) }.costs("Depends on subcommand.")
+    }
+
+    /// The `HELP` subcommand of a container.
+    pub(crate) const fn help(group: Group, since: &'static str) -> Self {
+        Self::front("help", 2, group, Flags::LOADING.or(Flags::STALE))
+            .doc(since, "Returns helpful text about the different subcommands.")
     }
 
     const fn new(
@@ -350,7 +350,7 @@ impl Spec {
             complexity: "O(1)",
             event: None,
             handler,
-            version: 1,
+            version: legacy::version_of_group(group),
             subcommands: &[],
             syntax: "",
             key_uses: [None; key_spec::MAX_KEY_SPECS],
@@ -364,15 +364,18 @@ impl Spec {
 
     /// Adds flags, and sets the Redis version, complexity and summary.
     pub const fn with(
-        mut self,
+        self,
         flags: Flags,
         since: &'static str,
         complexity: &'static str,
         summary: &'static str,
     ) -> Self {
-        self.flags = self.flags.or(flags);
+        self.flags(flags).costs(complexity).doc(since, summary)
+    }
+
+    /// Sets the Redis version and the summary.
+    pub(crate) const fn doc(mut self, since: &'static str, summary: &'static str) -> Self {
         self.since = since;
-        self.complexity = complexity;
         self.summary = summary;
         self
     }
@@ -463,7 +466,7 @@ impl Spec {
         syntax::parse(self.syntax, self.key_specs().len())
     }
 
-    /// Sets the cluster version that introduced the command.
+    /// Sets the cluster version that introduced the command. The default is that of its group.
     pub(crate) const fn brought_by(mut self, version: u16) -> Self {
         self.version = version;
         self

@@ -28,6 +28,7 @@ use adapter_api::version::WITH_REDIS_8;
 
 use crate::command::{Flags, Group, Keys, Spec};
 
+const G: Group = Group::String;
 const READ_FAST: Flags = Flags::FAST;
 const WRITE: Flags = Flags::DENYOOM;
 const WRITE_FAST: Flags = Flags::DENYOOM.or(Flags::FAST);
@@ -43,34 +44,12 @@ const SETRANGE_COST: &str = "O(1), not counting the time taken to copy the new s
     string is very small so the amortized complexity is O(1). Otherwise, complexity is O(M) with M being the \
     length of the value argument.";
 
-const fn read(
-    name: &'static str,
-    arity: i16,
-    run: fn(
-        &dyn adapter_api::Keyspace,
-        &crate::command::Call<'_>,
-    ) -> adapter_api::error::Outcome<adapter_api::Reply>,
-) -> Spec {
-    Spec::read(name, arity, Group::String, run)
-}
-
-const fn write(
-    name: &'static str,
-    arity: i16,
-    run: fn(
-        &mut dyn adapter_api::KeyspaceMut,
-        &crate::command::Call<'_>,
-    ) -> adapter_api::error::Outcome<adapter_api::Reply>,
-) -> Spec {
-    Spec::write(name, arity, Group::String, run)
-}
-
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
-    read("get", 2, get_set::get)
+    Spec::read("get", 2, G, get_set::get)
         .with(READ_FAST, "1.0.0", "O(1)", "Returns the string value of a key.")
         .syntax("key"),
-    write("set", -3, get_set::set)
+    Spec::write("set", -3, G, get_set::set)
         .with(
             WRITE,
             "1.0.0",
@@ -94,12 +73,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
             ("7.0.0", "Allowed the `NX` and `GET` options to be used together."),
             ("8.4.0", "Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options."),
         ]),
-    write("setnx", 3, get_set::setnx)
+    Spec::write("setnx", 3, G, get_set::setnx)
         .with(WRITE_FAST, "1.0.0", "O(1)", "Set the string value of a key only when the key doesn't exist.")
         .syntax("key value")
         .key("OW insert")
         .deprecated("2.6.12", "`SET` with the `NX` argument"),
-    write("setex", 4, get_set::setex)
+    Spec::write("setex", 4, G, get_set::setex)
         .with(
             WRITE,
             "2.0.0",
@@ -109,7 +88,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key seconds value")
         .key("OW update")
         .deprecated("2.6.12", "`SET` with the `EX` argument"),
-    write("psetex", 4, get_set::psetex)
+    Spec::write("psetex", 4, G, get_set::psetex)
         .with(
             WRITE,
             "2.6.0",
@@ -120,7 +99,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key milliseconds value")
         .key("OW update")
         .deprecated("2.6.12", "`SET` with the `PX` argument"),
-    write("getset", 3, get_set::getset)
+    Spec::write("getset", 3, G, get_set::getset)
         .with(
             WRITE_FAST,
             "1.0.0",
@@ -129,11 +108,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key value")
         .deprecated("6.2.0", "`SET` with the `!GET` argument"),
-    write("getdel", 2, get_set::getdel)
+    Spec::write("getdel", 2, G, get_set::getdel)
         .with(Flags::FAST, "6.2.0", "O(1)", "Returns the string value of a key after deleting the key.")
         .syntax("key")
         .key("RW access delete"),
-    write("getex", -2, get_set::getex)
+    Spec::write("getex", -2, G, get_set::getex)
         .with(
             Flags::FAST,
             "6.2.0",
@@ -146,7 +125,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .key("RW access update")
         .note("RW and UPDATE because it changes the TTL"),
-    write("delex", -2, compare::delex)
+    Spec::write("delex", -2, G, compare::delex)
         .brought_by(WITH_REDIS_8)
         .with(
             Flags::FAST,
@@ -158,23 +137,23 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "key [condition(IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest)]",
         )
         .key("RW delete variable_flags"),
-    write("delifeq", 3, compare::delifeq)
+    Spec::write("delifeq", 3, G, compare::delifeq)
         .brought_by(WITH_REDIS_8)
         .with(Flags::FAST, "9.0.0", DIGEST_COST, "Deletes a key if it holds the given string.")
         .syntax("key value")
         .key("RM delete"),
-    read("digest", 2, compare::digest)
+    Spec::read("digest", 2, G, compare::digest)
         .brought_by(WITH_REDIS_8)
         .with(READ_FAST, "8.4.0", DIGEST_COST, "Returns the 64-bit XXH3 hash of a string in hexadecimal.")
         .syntax("key"),
-    read("getrange", 4, range::getrange)
+    Spec::read("getrange", 4, G, range::getrange)
         .with(Flags::NONE, "2.4.0", RANGE_COST, "Returns a substring of the string stored at a key.")
         .syntax("key start end"),
-    read("substr", 4, range::getrange)
+    Spec::read("substr", 4, G, range::getrange)
         .with(Flags::NONE, "1.0.0", RANGE_COST, "Returns a substring from a string value.")
         .syntax("key start end")
         .deprecated("2.0.0", "`GETRANGE`"),
-    write("setrange", 4, range::setrange)
+    Spec::write("setrange", 4, G, range::setrange)
         .tells("setrange")
         .with(
             WRITE,
@@ -185,11 +164,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key offset value")
         .key("RW update"),
-    read("strlen", 2, range::strlen)
+    Spec::read("strlen", 2, G, range::strlen)
         .with(READ_FAST, "2.2.0", "O(1)", "Returns the length of a string value.")
         .syntax("key")
         .key("RO"),
-    write("append", 3, range::append)
+    Spec::write("append", 3, G, range::append)
         .tells("append")
         .with(
             WRITE_FAST,
@@ -201,7 +180,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key value")
         .key("RW insert"),
-    read("mget", -2, multi::mget)
+    Spec::read("mget", -2, G, multi::mget)
         .keys(Keys::ALL)
         .with(
             READ_FAST,
@@ -211,7 +190,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key...")
         .tips("request_policy:multi_shard"),
-    write("mset", -3, multi::mset)
+    Spec::write("mset", -3, G, multi::mset)
         .keys(KEYS_AND_VALUES)
         .with(
             WRITE,
@@ -222,7 +201,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("data(key value)...")
         .key("OW update")
         .tips("request_policy:multi_shard response_policy:all_succeeded"),
-    write("msetnx", -3, multi::msetnx)
+    Spec::write("msetnx", -3, G, multi::msetnx)
         .keys(KEYS_AND_VALUES)
         .with(
             WRITE,
@@ -233,7 +212,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("data(key value)...")
         .key("OW insert"),
-    write("msetex", -4, multi::msetex)
+    Spec::write("msetex", -4, G, multi::msetex)
         .brought_by(WITH_REDIS_8)
         .keys(Keys::CountedPairs)
         .with(
@@ -248,47 +227,35 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .key("OW update")
         .tips("request_policy:multi_shard response_policy:all_succeeded"),
-    write("incr", 2, counter::incr)
-        .tells("incrby")
-        .with(
-            WRITE_FAST,
+    increment(Spec::write("incr", 2, G, counter::incr))
+        .doc(
             "1.0.0",
-            "O(1)",
             "Increments the integer value of a key by one. Uses 0 as initial value if the key \
              doesn't exist.",
         )
         .syntax("key"),
-    write("decr", 2, counter::decr)
-        .tells("incrby")
-        .with(
-            WRITE_FAST,
+    increment(Spec::write("decr", 2, G, counter::decr))
+        .doc(
             "1.0.0",
-            "O(1)",
             "Decrements the integer value of a key by one. Uses 0 as initial value if the key \
              doesn't exist.",
         )
         .syntax("key"),
-    write("incrby", 3, counter::incrby)
-        .tells("incrby")
-        .with(
-            WRITE_FAST,
+    increment(Spec::write("incrby", 3, G, counter::incrby))
+        .doc(
             "1.0.0",
-            "O(1)",
             "Increments the integer value of a key by a number. Uses 0 as initial value if the key \
              doesn't exist.",
         )
         .syntax("key increment"),
-    write("decrby", 3, counter::decrby)
-        .tells("incrby")
-        .with(
-            WRITE_FAST,
+    increment(Spec::write("decrby", 3, G, counter::decrby))
+        .doc(
             "1.0.0",
-            "O(1)",
             "Decrements a number from the integer value of a key. Uses 0 as initial value if the key \
              doesn't exist.",
         )
         .syntax("key decrement:integer"),
-    write("incrbyfloat", 3, counter::incrbyfloat)
+    Spec::write("incrbyfloat", 3, G, counter::incrbyfloat)
         .tells("incrbyfloat")
         .with(
             WRITE_FAST,
@@ -298,7 +265,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
              key doesn't exist.",
         )
         .syntax("key increment:double"),
-    write("increx", -2, increx::increx)
+    Spec::write("increx", -2, G, increx::increx)
         .brought_by(WITH_REDIS_8)
         .with(WRITE_FAST, "8.8.0", "O(1)", "Adds to a number within bounds, and sets its expiration time.")
         .syntax(
@@ -306,7 +273,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
              [UBOUND upperbound] [expiration(EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
              unix-time-milliseconds | PERSIST)] [ENX]",
         ),
-    read("lcs", -3, lcs::lcs)
+    Spec::read("lcs", -3, G, lcs::lcs)
         .keys(Keys::TWO)
         .with(
             Flags::SLOW,
@@ -316,6 +283,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len:integer] [WITHMATCHLEN]"),
 ];
+
+/// `INCR` and its variants for integers.
+const fn increment(spec: Spec) -> Spec {
+    spec.tells("incrby").flags(WRITE_FAST)
+}
 
 #[cfg(test)]
 mod tests;

@@ -273,7 +273,6 @@ impl Argument {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use super::*;
     use crate::command::{Spec, all};

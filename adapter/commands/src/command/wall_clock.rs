@@ -3,10 +3,45 @@
 //! Deadlines are stored in log time, which never steps. When the wall clocks do, the leader stores their difference
 //! from it as the *offset*, and commands convert with that.
 
-use adapter_api::error::Outcome;
+use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{CLOCK_OFFSET, Keyspace, SHARED_STATE};
 use adapter_api::{Adapter, CommandBuffer, Reply};
 use bytes::Bytes;
+
+use super::arg::is;
+
+/// The format of an expiry time in a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct TimeFormat {
+    /// Milliseconds per unit.
+    unit: i64,
+    /// Whether the time is a Unix time rather than relative to now.
+    pub(super) is_absolute: bool,
+}
+
+impl TimeFormat {
+    pub(super) const EX: Self = Self { unit: 1000, is_absolute: false };
+    pub(super) const PX: Self = Self { unit: 1, is_absolute: false };
+    pub(super) const EXAT: Self = Self { unit: 1000, is_absolute: true };
+    pub(super) const PXAT: Self = Self { unit: 1, is_absolute: true };
+
+    /// The format that an option selects.
+    pub(super) fn of(option: &[u8]) -> Option<Self> {
+        let formats = [("ex", Self::EX), ("px", Self::PX), ("exat", Self::EXAT), ("pxat", Self::PXAT)];
+        formats.into_iter().find_map(|(name, format)| is(option, name).then_some(format))
+    }
+
+    /// Converts an argument to a point in time in milliseconds, which may be negative; `None` if that overflows.
+    pub(super) fn to_ms(self, number: i64, now_ms: u64) -> Option<i64> {
+        let base = if self.is_absolute { 0 } else { i64::try_from(now_ms).ok()? };
+        number.checked_mul(self.unit)?.checked_add(base)
+    }
+}
+
+/// The error of a command whose expiry time is out of range.
+pub(super) fn invalid_time(command: &str) -> Stop {
+    Stop::say(format!("ERR invalid expire time in '{command}' command"))
+}
 
 /// Converts a time in milliseconds to log time, unless it is relative.
 pub(super) fn to_log_time(keyspace: &dyn Keyspace, time: i64, is_absolute: bool) -> Outcome<i64> {

@@ -263,5 +263,4 @@ fn malformed() -> Stop {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests;

@@ -4,9 +4,9 @@ pub use adapter_api::Op;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{End, KeyspaceMut, Kind};
-use adapter_api::version::WITH_VECTOR_SETS;
 
 use super::malformed;
+use crate::command::legacy;
 use crate::command::vector::{Layout, VectorSet, math};
 
 /// A validated chunk that borrows from the command's arguments.
@@ -77,7 +77,7 @@ pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]], version: u16) -> Outcome<Vec<P
             b"string" => args.len() == 2 && decode(args[0]).is_ok(),
             b"hash" => args.len().is_multiple_of(2),
             b"set" | b"list" => true,
-            b"vectors" => version >= WITH_VECTOR_SETS && are_vectors(args),
+            b"vectors" => !legacy::lacks_vector_sets(version) && are_vectors(args),
             b"zset" => args.len().is_multiple_of(2) && args.chunks(2).all(|pair| score(pair[1]).is_ok()),
             b"deadline" => args.len() == 1 && decode(args[0]).is_ok(),
             _ => false,

@@ -1,17 +1,10 @@
 //! Tests of the bitmap commands. The expected replies come from Redis 7.0.
 
-#![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
-
 use adapter_api::Reply;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_memory::MemoryKeyspace;
 
-use crate::command;
-
-fn call(keyspace: &mut MemoryKeyspace, line: &str) -> Reply {
-    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    command::write(keyspace, &args, 1).unwrap_or_else(Reply::from)
-}
+use crate::transcript::call;
 
 /// Runs commands that return integers or null, in order, on keys `k` (ff f0 00), `ff` (ff ff) and `empty`.
 fn integers(lines: &[(&str, &[i64])]) {

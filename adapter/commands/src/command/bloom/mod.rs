@@ -18,7 +18,6 @@ mod transfer;
 mod write;
 
 use adapter_api::Stop;
-use adapter_api::version::WITH_BLOOM_FILTERS as VERSION;
 
 use super::{Flags, Group, Spec};
 
@@ -36,55 +35,49 @@ const BYTES: &str = "O(N) where N is the number of bytes";
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("bf.reserve", -4, G, write::reserve)
-        .brought_by(VERSION)
         .with(ADDS, SINCE, "O(1)", "Creates an empty Bloom filter.")
         .syntax("key error-rate:double capacity:integer [EXPANSION expansion:integer] [NONSCALING]"),
     Spec::write("bf.add", 3, G, write::add)
-        .brought_by(VERSION)
         .with(ADDS, SINCE, ONE, "Adds an item to a Bloom filter.")
         .syntax("key item"),
     Spec::write("bf.madd", -3, G, write::madd)
-        .brought_by(VERSION)
         .with(ADDS, SINCE, MANY, "Adds items to a Bloom filter.")
         .syntax("key item..."),
     Spec::write("bf.insert", -2, G, write::insert)
-        .brought_by(VERSION)
         .with(ADDS, SINCE, MANY, "Adds items to a Bloom filter, with options for creating it.")
-        .syntax("key [CAPACITY capacity:integer] [ERROR error:double] [EXPANSION expansion:integer] [SEED seed] [TIGHTENING ratio:double] [VALIDATESCALETO count:integer] [NOCREATE] [NONSCALING] [ITEMS item...]"),
+        .syntax(
+            "key [CAPACITY capacity:integer] [ERROR error:double] [EXPANSION expansion:integer] [SEED \
+             seed] [TIGHTENING ratio:double] [VALIDATESCALETO count:integer] [NOCREATE] [NONSCALING] \
+             [ITEMS item...]",
+        ),
     Spec::read("bf.exists", 3, G, read::exists)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, ONE, "Determines whether an item may have been added.")
         .syntax("key item"),
     Spec::read("bf.mexists", -3, G, read::mexists)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, MANY, "Determines whether each item may have been added.")
         .syntax("key item..."),
     Spec::read("bf.card", 2, G, read::card)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the number of items in a Bloom filter.")
         .syntax("key"),
     Spec::read("bf.info", -2, G, read::info)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the size and the options of a Bloom filter.")
-        .syntax("key [field(CAPACITY | SIZE | FILTERS | ITEMS | EXPANSION | ERROR | TIGHTENING | MAXSCALEDCAPACITY)]"),
+        .syntax(
+            "key [field(CAPACITY | SIZE | FILTERS | ITEMS | EXPANSION | ERROR | TIGHTENING | \
+             MAXSCALEDCAPACITY)]",
+        ),
     Spec::read("bf.debug", 2, G, read::debug)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, "O(N) where N is the number of sub-filters", "Describes each sub-filter.")
         .syntax("key"),
     Spec::read("bf.scandump", 3, G, transfer::scandump)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, BYTES, "Returns the next chunk of a Bloom filter.")
         .syntax("key iterator:integer"),
     Spec::write("bf.loadchunk", 4, G, transfer::loadchunk)
-        .brought_by(VERSION)
         .with(Flags::DENYOOM, SINCE, BYTES, "Restores a chunk that BF.SCANDUMP has returned.")
         .syntax("key iterator:integer data"),
     Spec::write("bf.load", 3, G, transfer::load)
-        .brought_by(VERSION)
         .with(Flags::DENYOOM, SINCE, BYTES, "Restores a Bloom filter from an AOF of Valkey.")
         .syntax("key dump"),
     Spec::write("raft.bfrestore", -4, G, transfer::restore)
-        .brought_by(VERSION)
         .with(Flags::DENYOOM, SINCE, BYTES, "Restores a part of a Bloom filter during an import.")
         .syntax("key part(HEAD | BITS) arg..."),
 ];

@@ -1,5 +1,4 @@
 //! The references are recordings of RedisBloom and valkey-bloom, and the crate `bloomfilter` that Valkey uses.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 use adapter_api::version::WITH_BLOOM_FILTERS;
 use adapter_api::{Keyspace, KeyspaceMut, Reply};

@@ -113,5 +113,4 @@ fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests;

@@ -9,7 +9,7 @@ use adapter_api::keyspace::{
 use bytes::Bytes;
 
 use crate::command::arg::{self, is};
-use crate::command::{Call, text};
+use crate::command::{Call, in_database, text};
 
 pub(super) const SAME_OBJECT: Stop = Stop::text("ERR source and destination objects are the same");
 const NO_SUCH_DATABASE: Stop = Stop::text("ERR DB index is out of range");
@@ -84,11 +84,7 @@ pub(super) fn move_key(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
 
 /// Returns the metadata of a key in `database`, leaving the selection unchanged.
 pub(super) fn meta_in(keyspace: &dyn KeyspaceMut, database: u8, key: &[u8]) -> Outcome<Option<Meta>> {
-    let selected = keyspace.selected();
-    keyspace.select(database);
-    let meta = keyspace.meta(key);
-    keyspace.select(selected);
-    meta
+    in_database(keyspace, database, || keyspace.meta(key))
 }
 
 /// `SWAPDB index1 index2`

@@ -12,7 +12,7 @@ use super::rdb::{self, Dialect, types, value};
 use crate::command::arg::{self, int_at_least, is};
 use crate::command::stream::entries;
 use crate::command::wall_clock::{to_log_time, to_unix_time};
-use crate::command::{Call, hash, json, meter, text};
+use crate::command::{Call, hash, json, legacy, meter, text};
 
 const BUSY_KEY: Stop = Stop::text("BUSYKEY Target key name already exists.");
 const BAD_TTL: &str = "ERR Invalid TTL value, must be >= 0";
@@ -162,9 +162,13 @@ impl<'a> Payload<'a> {
             Ok(Self::Stream(Box::new(rdb::stream::Payload::open(body, dialect)?)))
         } else if let Some(document) = rdb::json::open(body, dialect, cluster_version)? {
             Ok(Self::Json(document))
-        } else if let Some(vectors) = rdb::vector_set::Payload::open(body, cluster_version)? {
+        } else if !legacy::lacks_vector_sets(cluster_version)
+            && let Some(vectors) = rdb::vector_set::Payload::open(body)?
+        {
             Ok(Self::VectorSet(vectors))
-        } else if let Some(filter) = rdb::bloom::Payload::open(body, cluster_version)? {
+        } else if !legacy::payloads::lacks_bloom_filters(cluster_version)
+            && let Some(filter) = rdb::bloom::Payload::open(body)?
+        {
             Ok(Self::Bloom(filter))
         } else {
             value::check(body, dialect).map(|()| Self::Other(body, dialect))

@@ -7,7 +7,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut, Meta};
 
 use crate::command::Call;
 use crate::command::arg::is;
-use crate::command::wall_clock::{to_log_time, to_unix_time};
+use crate::command::wall_clock::{TimeFormat, invalid_time, to_log_time, to_unix_time};
 
 const NX_WITH_OTHERS: Stop =
     Stop::text("ERR NX and XX, GT or LT options at the same time are not compatible");
@@ -17,41 +17,31 @@ const GT_WITH_LT: Stop = Stop::text("ERR GT and LT options at the same time are 
 const NO_DEADLINE: Reply = Reply::Integer(-1);
 const NO_KEY: Reply = Reply::Integer(-2);
 
-/// The format of a command's time argument.
-#[derive(Clone, Copy)]
-struct TimeFormat {
-    /// The command's name, for its error.
-    name: &'static str,
-    /// Milliseconds per unit.
-    unit: i64,
-    /// Whether the time is relative to now rather than a Unix time.
-    relative: bool,
-}
-
 /// `EXPIRE key seconds [NX | XX | GT | LT]`
 pub(super) fn expire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "expire", unit: 1000, relative: true })
+    set(keyspace, call, TimeFormat::EX, "expire")
 }
 
 /// `PEXPIRE key milliseconds [NX | XX | GT | LT]`
 pub(super) fn pexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "pexpire", unit: 1, relative: true })
+    set(keyspace, call, TimeFormat::PX, "pexpire")
 }
 
 /// `EXPIREAT key unix-time-seconds [NX | XX | GT | LT]`
 pub(super) fn expireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "expireat", unit: 1000, relative: false })
+    set(keyspace, call, TimeFormat::EXAT, "expireat")
 }
 
 /// `PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]`
 pub(super) fn pexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "pexpireat", unit: 1, relative: false })
+    set(keyspace, call, TimeFormat::PXAT, "pexpireat")
 }
 
-fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Outcome<Reply> {
+fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, format: TimeFormat, name: &str) -> Outcome<Reply> {
     let condition = Condition::parse(call.from(3))?;
     let now = keyspace.now_ms();
-    let deadline = to_log_time(&*keyspace, form.deadline(call.int(2)?, now)?, !form.relative)?;
+    let time = format.to_ms(call.int(2)?, now).ok_or_else(|| invalid_time(name))?;
+    let deadline = to_log_time(&*keyspace, time, format.is_absolute)?;
     let Some(meta) = keyspace.meta(call.key())? else { return Ok(Reply::Integer(0)) };
     if !condition.allows(meta.deadline, deadline) {
         return Ok(Reply::Integer(0));
@@ -67,18 +57,6 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Out
         }
     }
     Ok(Reply::Integer(1))
-}
-
-impl TimeFormat {
-    /// Converts the argument to an absolute time in milliseconds, which may be negative.
-    fn deadline(self, number: i64, now: u64) -> Outcome<i64> {
-        let base = if self.relative { i64::try_from(now).ok() } else { Some(0) };
-        number
-            .checked_mul(self.unit)
-            .zip(base)
-            .and_then(|(time, base)| time.checked_add(base))
-            .ok_or_else(|| Stop::say(format!("ERR invalid expire time in '{}' command", self.name)))
-    }
 }
 
 /// The `NX`, `XX`, `GT` and `LT` options.

@@ -24,7 +24,7 @@ mod sort;
 mod tests;
 
 use crate::command::server::WITH_MIGRATE;
-use crate::command::{Flags, Group, Keys, Spec};
+use crate::command::{Flags, Group, Keys, Spec, WriteFn};
 
 pub use databases::number_of_database;
 pub(crate) use databases::{check_databases, clear_client_databases};
@@ -32,7 +32,6 @@ pub(crate) use expire::Condition;
 pub(super) use migrate::keys as keys_of_migrate;
 pub use object::NO_LFU;
 pub(crate) use rdb::functions as function_payload;
-pub(in crate::command) use rdb::version_of as version_of_payload;
 pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};
 
 pub(in crate::command) use rdb::json::payload as json_payload;
@@ -53,22 +52,16 @@ const SCAN_COST: &str = "O(1) for every call. O(N) for a complete iteration, inc
 
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::write("del", -2, G, keys::del)
-        .keys(Keys::ALL)
-        .with(
-            NONE,
-            "1.0.0",
+    per_key(Spec::write("del", -2, G, keys::del))
+        .doc("1.0.0", "Deletes one or more keys.")
+        .costs(
             "O(N) where N is the number of keys that will be removed. When a key to remove holds a \
              value other than a string, the individual complexity for this key is O(M) where M is \
              the number of elements in the list, set, sorted set or hash. Removing a single key that \
              holds a string value is O(1).",
-            "Deletes one or more keys.",
         )
-        .syntax("key...")
-        .key("RM delete")
-        .tips("request_policy:multi_shard response_policy:agg_sum"),
-    Spec::write("unlink", -2, G, keys::del)
-        .keys(Keys::ALL)
+        .key("RM delete"),
+    per_key(Spec::write("unlink", -2, G, keys::del))
         .with(
             FAST,
             "4.0.0",
@@ -77,18 +70,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
              deleted objects where composed of.",
             "Asynchronously deletes one or more keys.",
         )
-        .syntax("key...")
-        .key("RM delete")
-        .tips("request_policy:multi_shard response_policy:agg_sum"),
-    Spec::read("exists", -2, G, keys::exists)
-        .keys(Keys::ALL)
+        .key("RM delete"),
+    per_key(Spec::read("exists", -2, G, keys::exists))
         .with(FAST, "1.0.0", PER_KEY, "Determines whether one or more keys exist.")
-        .syntax("key...")
         .key("RO")
-        .tips("request_policy:multi_shard response_policy:agg_sum")
         .history(&[("3.0.3", "Accepts multiple `key` arguments.")]),
-    Spec::read("touch", -2, G, keys::exists)
-        .keys(Keys::ALL)
+    per_key(Spec::read("touch", -2, G, keys::exists))
         .with(
             FAST,
             "3.2.1",
@@ -96,16 +83,14 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Returns the number of existing keys out of those specified after updating the time they \
              were last accessed.",
         )
-        .syntax("key...")
-        .key("RO")
-        .tips("request_policy:multi_shard response_policy:agg_sum"),
+        .key("RO"),
     Spec::read("type", 2, G, keys::type_of)
         .with(FAST, "1.0.0", "O(1)", "Determines the type of value stored at a key.")
         .syntax("key")
         .key("RO"),
     Spec::write("rename", 3, G, keys::rename)
         .keys(Keys::TWO)
-        .with(NONE, "1.0.0", "O(1)", "Renames a key and overwrites the destination.")
+        .doc("1.0.0", "Renames a key and overwrites the destination.")
         .syntax("key newkey")
         .key("RW access delete")
         .key("OW update"),
@@ -144,36 +129,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("index1:integer index2:integer")
         .in_categories("@keyspace"),
-    Spec::write("flushdb", -1, Group::Server, databases::flushdb)
-        .keys(Keys::None)
-        .with(
-            SLOW.or(Flags::DANGEROUS),
-            "1.0.0",
-            "O(N) where N is the number of keys in the selected database",
-            "Remove all keys from the current database.",
-        )
-        .syntax("[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]")
-        .tips("request_policy:all_shards response_policy:all_succeeded")
-        .history(&[
-            ("4.0.0", "Added the `ASYNC` flushing mode modifier."),
-            ("6.2.0", "Added the `SYNC` flushing mode modifier."),
-        ])
-        .in_categories("@keyspace"),
-    Spec::write("flushall", -1, Group::Server, databases::flushall)
-        .keys(Keys::None)
-        .with(
-            SLOW.or(Flags::DANGEROUS),
-            "1.0.0",
-            "O(N) where N is the total number of keys in all databases",
-            "Removes all keys from all databases.",
-        )
-        .syntax("[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]")
-        .tips("request_policy:all_shards response_policy:all_succeeded")
-        .history(&[
-            ("4.0.0", "Added the `ASYNC` flushing mode modifier."),
-            ("6.2.0", "Added the `SYNC` flushing mode modifier."),
-        ])
-        .in_categories("@keyspace"),
+    flush("flushdb", databases::flushdb)
+        .doc("1.0.0", "Remove all keys from the current database.")
+        .costs("O(N) where N is the number of keys in the selected database"),
+    flush("flushall", databases::flushall)
+        .doc("1.0.0", "Removes all keys from all databases.")
+        .costs("O(N) where N is the total number of keys in all databases"),
     Spec::write(EXPIRE_DUE, -2, G, keys::expire_due).keys(Keys::ALL).with(
         Flags::INTERNAL,
         "1.0.0",
@@ -199,7 +160,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .history(&[("6.0.0", "Added the `TYPE` subcommand.")]),
     Spec::read("randomkey", 1, G, names::randomkey)
         .keys(Keys::None)
-        .with(NONE, "1.0.0", "O(1)", "Returns a random key name from the database.")
+        .doc("1.0.0", "Returns a random key name from the database.")
         .tips("request_policy:all_shards response_policy:special nondeterministic_output"),
     Spec::write("expire", -3, G, expire::expire)
         .with(FAST, "1.0.0", "O(1)", "Sets the expiration time of a key in seconds.")
@@ -259,95 +220,89 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key")
         .tips("nondeterministic_output"),
-    Spec::write("restore", -4, G, dump::restore)
-        .with(
-            Flags::DENYOOM.or(Flags::DANGEROUS),
-            "2.6.0",
-            "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, \
-             where N is the number of Redis objects composing the value and M their average size. \
-             For small string values the time complexity is thus O(1)+O(1*M) where M is small, so \
-             simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because \
-             inserting values into sorted sets is O(log(N)).",
-            "Creates a key from the serialized representation of a value.",
-        )
-        .syntax(
-            "key ttl serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0] [FREQ \
-             frequency@5.0.0]",
-        )
-        .key("OW update")
-        .history(&[
-            ("3.0.0", "Added the `REPLACE` modifier."),
-            ("5.0.0", "Added the `ABSTTL` modifier."),
-            ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
-        ]),
+    restore(Spec::write("restore", -4, G, dump::restore))
+        .flags(Flags::DENYOOM.or(Flags::DANGEROUS))
+        .doc("2.6.0", "Creates a key from the serialized representation of a value."),
     // Sent by Redis Cluster nodes during slot migration.
-    Spec::write("restore-asking", -4, Group::Server, dump::restore)
+    restore(Spec::write("restore-asking", -4, Group::Server, dump::restore))
         .brought_by(WITH_MIGRATE)
-        .with(
-            Flags::DENYOOM.or(Flags::DANGEROUS).or(Flags::ASKING),
-            "3.0.0",
-            "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, \
-             where N is the number of Redis objects composing the value and M their average size. \
-             For small string values the time complexity is thus O(1)+O(1*M) where M is small, so \
-             simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because \
-             inserting values into sorted sets is O(log(N)).",
-            "An internal command for migrating keys in a cluster.",
-        )
-        .syntax(
-            "key ttl serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0] [FREQ \
-             frequency@5.0.0]",
-        )
-        .key("OW update")
-        .history(&[
-            ("3.0.0", "Added the `REPLACE` modifier."),
-            ("5.0.0", "Added the `ABSTTL` modifier."),
-            ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
-        ])
+        .flags(Flags::DENYOOM.or(Flags::DANGEROUS).or(Flags::ASKING))
+        .doc("3.0.0", "An internal command for migrating keys in a cluster.")
         .for_servers()
         .in_categories("@keyspace"),
-    Spec::write("sort", -2, G, sort::sort)
+    sorts(Spec::write("sort", -2, G, sort::sort))
         .keys(Keys::Found(sort::find_keys))
-        .with(
-            Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::DANGEROUS),
-            "1.0.0",
-            SORT_COST,
-            "Sorts the elements in a list, a set, or a sorted set, optionally storing the result.",
-        )
+        .flags(Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::DANGEROUS))
+        .doc("1.0.0", "Sorts the elements in a list, a set, or a sorted set, optionally storing the result.")
         .syntax(
             "key [BY by-pattern/pattern#1] [LIMIT(offset count)] [GET get-pattern/pattern#1]... \
              [order(ASC | DESC)] [sorting=ALPHA] [STORE destination#2]",
-        )
-        .key("RO access")
-        .key_somewhere("RO access")
-        .note(
-            "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive \
-             from the content of the key we sort",
         )
         .key_somewhere("OW update")
         .note(
             "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear \
              anywhere in the argument array",
-        )
-        .in_categories("@set @sortedset @list"),
-    Spec::read("sort_ro", -2, G, sort::sort_ro)
-        .with(
-            SLOW.or(Flags::MOVABLE_KEYS).or(Flags::DANGEROUS),
-            "7.0.0",
-            SORT_COST,
-            "Returns the sorted elements of a list, a set, or a sorted set.",
-        )
+        ),
+    sorts(Spec::read("sort_ro", -2, G, sort::sort_ro))
+        .flags(SLOW.or(Flags::MOVABLE_KEYS).or(Flags::DANGEROUS))
+        .doc("7.0.0", "Returns the sorted elements of a list, a set, or a sorted set.")
         .syntax(
             "key [BY by-pattern/pattern#1] [LIMIT(offset count)] [GET get-pattern/pattern#1]... \
              [order(ASC | DESC)] [sorting=ALPHA]",
-        )
+        ),
+];
+
+/// A command that counts the keys that it applies to.
+const fn per_key(spec: Spec) -> Spec {
+    spec.keys(Keys::ALL).syntax("key...").tips("request_policy:multi_shard response_policy:agg_sum")
+}
+
+/// `FLUSHDB` and `FLUSHALL`.
+const fn flush(name: &'static str, run: WriteFn) -> Spec {
+    Spec::write(name, -1, Group::Server, run)
+        .keys(Keys::None)
+        .flags(SLOW.or(Flags::DANGEROUS))
+        .syntax("[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]")
+        .tips("request_policy:all_shards response_policy:all_succeeded")
+        .history(&[
+            ("4.0.0", "Added the `ASYNC` flushing mode modifier."),
+            ("6.2.0", "Added the `SYNC` flushing mode modifier."),
+        ])
+        .in_categories("@keyspace")
+}
+
+/// What `RESTORE` and `RESTORE-ASKING` share.
+const fn restore(spec: Spec) -> Spec {
+    spec.costs(
+        "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, \
+         where N is the number of Redis objects composing the value and M their average size. \
+         For small string values the time complexity is thus O(1)+O(1*M) where M is small, so \
+         simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because \
+         inserting values into sorted sets is O(log(N)).",
+    )
+    .syntax(
+        "key ttl serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0] [FREQ \
+         frequency@5.0.0]",
+    )
+    .key("OW update")
+    .history(&[
+        ("3.0.0", "Added the `REPLACE` modifier."),
+        ("5.0.0", "Added the `ABSTTL` modifier."),
+        ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
+    ])
+}
+
+/// What `SORT` and `SORT_RO` share.
+const fn sorts(spec: Spec) -> Spec {
+    spec.costs(SORT_COST)
         .key("RO access")
         .key_somewhere("RO access")
         .note(
             "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive \
              from the content of the key we sort",
         )
-        .in_categories("@set @sortedset @list"),
-];
+        .in_categories("@set @sortedset @list")
+}
 
 /// The key follows the subcommand name.
 const SUB_KEY: Keys = Keys::Range { first: 2, last: 2, step: 1 };

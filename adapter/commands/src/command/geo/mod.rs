@@ -22,11 +22,8 @@ mod read;
 mod search;
 mod shape;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 mod trigonometry;
-
-use adapter_api::version::WITH_GEO as VERSION;
 
 use crate::command::{Flags, Group, Keys, Spec};
 
@@ -40,7 +37,6 @@ const RADIUS_COST: &str = "O(N+log(M)) where N is the number of elements inside 
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("geoadd", -5, G, places::geoadd)
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM,
             "3.2.0",
@@ -51,29 +47,17 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW update")
         .history(&[("6.2.0", "Added the `CH`, `NX` and `XX` options.")]),
     Spec::read("geodist", -4, G, places::geodist)
-        .brought_by(VERSION)
-        .with(Flags::NONE, "3.2.0", "O(1)", "Returns the distance between two members of a geospatial index.")
+        .doc("3.2.0", "Returns the distance between two members of a geospatial index.")
         .syntax("key member1 member2 [unit(M | KM | FT | MI)]"),
     Spec::read("geohash", -2, G, places::geohash)
-        .brought_by(VERSION)
-        .with(
-            Flags::NONE,
-            "3.2.0",
-            "O(1) for each member requested.",
-            "Returns members from a geospatial index as geohash strings.",
-        )
+        .doc("3.2.0", "Returns members from a geospatial index as geohash strings.")
+        .costs("O(1) for each member requested.")
         .syntax("key [member...]"),
     Spec::read("geopos", -2, G, places::geopos)
-        .brought_by(VERSION)
-        .with(
-            Flags::NONE,
-            "3.2.0",
-            "O(1) for each member requested.",
-            "Returns the longitude and latitude of members from a geospatial index.",
-        )
+        .doc("3.2.0", "Returns the longitude and latitude of members from a geospatial index.")
+        .costs("O(1) for each member requested.")
         .syntax("key [member...]"),
     Spec::read("geosearch", -7, G, search::geosearch)
-        .brought_by(VERSION)
         .with(
             Flags::SLOW,
             "6.2.0",
@@ -89,7 +73,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .history(&[("7.0.0", "Added support for uppercase unit names.")]),
     Spec::write("geosearchstore", -8, G, search::geosearchstore)
         .keys(Keys::TWO)
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM,
             "6.2.0",
@@ -108,7 +91,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .history(&[("7.0.0", "Added support for uppercase unit names.")]),
     Spec::write("georadius", -6, G, search::georadius)
         .keys(Keys::Found(query::keys_of_radius))
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM.or(Flags::MOVABLE_KEYS),
             "3.2.0",
@@ -131,7 +113,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .deprecated("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"),
     Spec::write("georadiusbymember", -5, G, search::georadiusbymember)
         .keys(Keys::Found(query::keys_of_radius))
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM.or(Flags::MOVABLE_KEYS),
             "3.2.0",
@@ -153,7 +134,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments",
         ),
     Spec::read("georadius_ro", -6, G, search::georadius_ro)
-        .brought_by(VERSION)
         .with(
             Flags::SLOW,
             "3.2.10",
@@ -167,7 +147,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .history(&[("6.2.0", "Added the `ANY` option for `COUNT`.")])
         .deprecated("6.2.0", "`GEOSEARCH` with the `BYRADIUS` argument"),
     Spec::read("georadiusbymember_ro", -5, G, search::georadiusbymember_ro)
-        .brought_by(VERSION)
         .with(
             Flags::SLOW,
             "3.2.10",

@@ -5,9 +5,10 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
-use super::expire::TimeFormat;
+use super::expire::deadline_of;
 use super::named::{self, BAD_COUNT};
 use crate::command::arg::{int, is, meta_of, parse_i64};
+use crate::command::wall_clock::TimeFormat;
 use crate::command::{Call, legacy, text};
 
 const NO_TIME: Stop = Stop::text("ERR missing expire time");
@@ -149,13 +150,6 @@ impl Syntax {
         let other = self.other_time;
         Stop::say(format!("ERR Only one of EX, PX, EXAT, PXAT or {other} arguments can be specified"))
     }
-
-    /// The time format that `EX`, `PX`, `EXAT` or `PXAT` selects.
-    fn form(self, option: &[u8]) -> Option<TimeFormat> {
-        let forms = [("ex", 1000, true), ("px", 1, true), ("exat", 1000, false), ("pxat", 1, false)];
-        let (_, unit, relative) = forms.into_iter().find(|(name, ..)| is(option, name))?;
-        Some(TimeFormat { name: self.name, unit, relative })
-    }
 }
 
 /// A slice of a command's arguments.
@@ -182,12 +176,12 @@ impl<'a, 'b> Options<'a, 'b> {
                 }
                 let (named, behind) = take_fields(rest, wording)?;
                 (fields, args) = (Some(named), behind);
-            } else if let Some(form) = wording.form(option) {
+            } else if let Some(format) = TimeFormat::of(option) {
                 if time.is_some() {
                     return Err(wording.two_times());
                 }
                 let (number, behind) = rest.split_first().ok_or(NO_TIME)?;
-                time = Some(Time::Until(form.deadline(keyspace, int(number)?, now)?));
+                time = Some(Time::Until(deadline_of(keyspace, format, int(number)?, now, wording.name)?));
                 args = behind;
             } else if is(option, wording.other_time) {
                 if time.replace(Time::Other).is_some() {

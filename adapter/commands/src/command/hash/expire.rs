@@ -8,7 +8,7 @@ use adapter_api::keyspace::{FieldMeta, Keyspace, KeyspaceMut, Kind, gather};
 use super::named::{self, BAD_COUNT, BAD_COUNT_TO_EXPIRE};
 use crate::command::arg::{is, meta_of, parse_i64};
 use crate::command::generic::Condition;
-use crate::command::wall_clock::{to_log_time, to_unix_time};
+use crate::command::wall_clock::{TimeFormat, invalid_time, to_log_time, to_unix_time};
 use crate::command::{Call, legacy};
 
 /// The maximum expiry time of a field in Unix milliseconds. Redis limits it to 46 bits.
@@ -23,42 +23,31 @@ const NOT_MET: Reply = Reply::Integer(0);
 const DONE: Reply = Reply::Integer(1);
 const DELETED: Reply = Reply::Integer(2);
 
-/// The format of a command's time argument.
-#[derive(Clone, Copy)]
-pub(super) struct TimeFormat {
-    /// The command's name, for its error.
-    pub(super) name: &'static str,
-    /// Milliseconds per unit.
-    pub(super) unit: u64,
-    /// Whether the time is relative to now rather than a Unix time.
-    pub(super) relative: bool,
-}
-
 /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "hexpire", unit: 1000, relative: true })
+    set(keyspace, call, TimeFormat::EX, "hexpire")
 }
 
 /// `HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hpexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "hpexpire", unit: 1, relative: true })
+    set(keyspace, call, TimeFormat::PX, "hpexpire")
 }
 
 /// `HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "hexpireat", unit: 1000, relative: false })
+    set(keyspace, call, TimeFormat::EXAT, "hexpireat")
 }
 
 /// `HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hpexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, TimeFormat { name: "hpexpireat", unit: 1, relative: false })
+    set(keyspace, call, TimeFormat::PXAT, "hpexpireat")
 }
 
-fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Outcome<Reply> {
+fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, format: TimeFormat, name: &str) -> Outcome<Reply> {
     let key = call.key();
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
-    let deadline = form.deadline(&*keyspace, call.int(2)?, now)?;
+    let deadline = deadline_of(&*keyspace, format, call.int(2)?, now, name)?;
     let free_form = free_form(call.from(3)).filter(|_| !legacy::predates_redis_8(keyspace));
     let (condition, fields) = match (free_form, Condition::of(call.arg(3))) {
         (Some(parsed), _) => parsed,
@@ -104,19 +93,20 @@ fn free_form<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Condition, &'a [&'b [u8]])
     Some((Condition::parse(&[before, after].concat()).ok()?, fields))
 }
 
-impl TimeFormat {
-    /// Converts the argument to an expiry time in log time.
-    pub(super) fn deadline(self, keyspace: &dyn Keyspace, number: i64, now: u64) -> Outcome<u64> {
-        let number = u64::try_from(number).map_err(|_| NEGATIVE)?;
-        let base = if self.relative { now } else { 0 };
-        let deadline = number.checked_mul(self.unit).and_then(|time| time.checked_add(base));
-        let deadline = deadline
-            .filter(|deadline| *deadline <= MAX_FIELD_DEADLINE)
-            .ok_or_else(|| Stop::say(format!("ERR invalid expire time in '{}' command", self.name)))?;
-        Ok(to_log_time(keyspace, deadline.cast_signed(), !self.relative)?
-            .cast_unsigned()
-            .min(MAX_FIELD_DEADLINE))
+/// Converts an argument to an expiry time in log time. `name` is that of the command, for its error.
+pub(super) fn deadline_of(
+    keyspace: &dyn Keyspace,
+    format: TimeFormat,
+    number: i64,
+    now: u64,
+    name: &str,
+) -> Outcome<u64> {
+    if number < 0 {
+        return Err(NEGATIVE);
     }
+    let time = format.to_ms(number, now).filter(|time| time.cast_unsigned() <= MAX_FIELD_DEADLINE);
+    let deadline = to_log_time(keyspace, time.ok_or_else(|| invalid_time(name))?, format.is_absolute)?;
+    Ok(deadline.cast_unsigned().min(MAX_FIELD_DEADLINE))
 }
 
 /// `HPERSIST key FIELDS numfields field [field …]`

@@ -1,7 +1,5 @@
 //! Tests of the hash commands. The expected replies come from Redis 7.0, and from 7.4 for field expiry.
 
-#![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
-
 use std::collections::BTreeSet;
 
 use adapter_api::Reply;
@@ -9,13 +7,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_memory::MemoryKeyspace;
 use bytes::Bytes;
 
-use crate::command;
-use crate::transcript::{replay, run};
-
-fn call(keyspace: &mut MemoryKeyspace, line: &str) -> Reply {
-    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    command::write(keyspace, &args, 1).unwrap_or_else(Reply::from)
-}
+use crate::transcript::{call, replay, run};
 
 /// A keyspace with the string `string`, and the hash `hash` with `fields` fields.
 fn keyspace(fields: usize) -> MemoryKeyspace {

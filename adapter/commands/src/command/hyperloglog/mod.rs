@@ -23,10 +23,7 @@ mod sketch;
 mod sparse;
 mod stored;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
-
-use adapter_api::version::WITH_HYPERLOGLOG as VERSION;
 
 use crate::command::{Flags, Group, Keys, Spec};
 
@@ -39,7 +36,6 @@ const REGISTERS: usize = 1 << 14;
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("pfadd", -2, G, commands::pfadd)
         .tells("pfadd")
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM.or(Flags::FAST),
             "2.8.9",
@@ -50,7 +46,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW insert"),
     Spec::read("pfcount", -2, G, commands::pfcount)
         .keys(Keys::ALL)
-        .brought_by(VERSION)
         .with(
             Flags::SLOW,
             "2.8.9",
@@ -67,7 +62,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         ),
     Spec::write("pfmerge", -2, G, commands::pfmerge)
         .keys(Keys::ALL)
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM,
             "2.8.9",
@@ -79,7 +73,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RO access"),
     Spec::write("pfdebug", 3, G, debug::pfdebug)
         .keys(Keys::Range { first: 2, last: 2, step: 1 })
-        .brought_by(VERSION)
         .with(
             Flags::DENYOOM.or(Flags::ADMIN),
             "2.8.9",
@@ -91,8 +84,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .for_servers(),
     Spec {
         flags: Flags::ADMIN.or(Flags::SLOW),
-        ..Spec::read("pfselftest", 1, G, debug::pfselftest).keys(Keys::None).brought_by(VERSION)
+        ..Spec::read("pfselftest", 1, G, debug::pfselftest).keys(Keys::None)
     }
-    .with(Flags::NONE, "2.8.9", "N/A", "An internal command for testing HyperLogLog values.")
+    .doc("2.8.9", "An internal command for testing HyperLogLog values.")
+    .costs("N/A")
     .for_servers(),
 ];

@@ -75,7 +75,6 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::Reply;
     use adapter_memory::MemoryKeyspace;

@@ -101,7 +101,6 @@ fn finite(number: f64) -> Outcome<Value> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use rand::rngs::StdRng;
     use rand::{Rng, SeedableRng};

@@ -22,7 +22,6 @@ mod path;
 mod read;
 mod table;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 mod update;
 mod write;
@@ -32,7 +31,6 @@ pub(crate) use document::{Text, stored_len};
 pub(super) use table::COMMANDS;
 
 use adapter_api::error::Stop;
-pub(crate) use adapter_api::version::WITH_JSON as VERSION;
 
 /// A read with more arguments than this is treated as long, whatever its paths.
 pub(super) const MAX_SHORT_READ_ARGS: usize = 16;

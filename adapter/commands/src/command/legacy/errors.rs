@@ -32,7 +32,6 @@ pub(in crate::command) fn worded(text: &str, version: u16) -> Stop {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use adapter_api::Reply;
     use adapter_api::keyspace::KeyspaceMut;

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | here | one predicate for each small difference; all are false at the current version |
 //! | [`errors`] | the earlier wording of errors |
+//! | [`payloads`] | the RDB payloads that `RESTORE` accepted |
 //! | [`scripts`] | the calls, the cache and the Lua prices of older scripts |
 //! | [`script_meter`] | the second meter of scripts |
 
 mod errors;
+pub(super) mod payloads;
 #[cfg(test)]
 mod released_costs;
 mod script_meter;
@@ -18,13 +20,26 @@ use adapter_api::version::{self, FIRST};
 pub(super) use errors::worded;
 pub(super) use script_meter::ScriptMeter;
 
-use super::{Spec, generic, scan};
+use super::{Group, Spec, scan};
+
+/// The cluster version that introduced a group of commands.
+pub(super) const fn version_of_group(group: Group) -> u16 {
+    match group {
+        Group::Bloom => version::WITH_BLOOM_FILTERS,
+        Group::Geo => version::WITH_GEO,
+        Group::HyperLogLog => version::WITH_HYPERLOGLOG,
+        Group::Json => version::WITH_JSON,
+        Group::Stream => version::WITH_STREAMS,
+        Group::VectorSet => version::WITH_VECTOR_SETS,
+        _ => FIRST,
+    }
+}
 
 /// The first cluster version at which a call may enter the log or a script. Later options are not considered: handlers
 /// reject those themselves.
 pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
     let of_arguments = match spec.name {
-        "restore" => args.get(3).map_or(FIRST, |payload| generic::version_of_payload(payload)),
+        "restore" => args.get(3).map_or(FIRST, |payload| payloads::version_of(payload)),
         "hscan" if scan::has_no_values(args) => version::WITH_NO_VALUES,
         _ => FIRST,
     };
@@ -54,6 +69,21 @@ pub(super) fn rejects_conditional_scripts(version: u16) -> bool {
 /// An adoption blocks and discards the internal databases too, and checks only the selected one for data.
 pub(super) fn adopts_offline(keyspace: &(impl Keyspace + ?Sized)) -> bool {
     keyspace.cluster_version() < version::WITH_LIVE_ADOPTION
+}
+
+/// Vector sets can be neither restored nor adopted.
+pub(super) fn lacks_vector_sets(version: u16) -> bool {
+    version < version::WITH_VECTOR_SETS
+}
+
+/// There is no registry of watched keys that are missing.
+pub(super) fn lacks_missing_key_watches(version: u16) -> bool {
+    version < version::WITH_MISSING_KEY_WATCHES
+}
+
+/// An ACL rule for a category does not revoke an earlier `+command|first-argument`.
+pub(crate) fn keeps_revoked_first_args(version: u16) -> bool {
+    version < version::WITH_REVOKED_FIRST_ARGS
 }
 
 /// A scan cursor has all its digits, and is not accepted in Lua's notation.

@@ -7,10 +7,11 @@ use std::ops::{Deref, DerefMut};
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::{Class, EventBuffer};
+use adapter_api::keyspace::forward::forward;
 use adapter_api::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FieldMeta, FieldMetaVisitor,
-    Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor,
-    Point, RecordVisitor, ScoreStart, ScoreVisitor,
+    Flow, Following, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order,
+    PairVisitor, Point, RecordVisitor, Replay, ScoreStart, ScoreVisitor,
 };
 use adapter_api::usage::Charge;
 use adapter_api::version::{WITH_CHEAP_FIELD_LOOKUP, WITH_RANKS, WITH_SINGLE_METER};
@@ -142,11 +143,14 @@ macro_rules! steps {
     };
 }
 
-impl<K> Keyspace for Metered<K>
-where
-    K: Deref,
-    K::Target: Keyspace,
-{
+impl<K: Deref<Target: Keyspace>> Keyspace for Metered<K> {
+    forward! {
+        fn clock_offset() -> Outcome<i64>;
+        fn following() -> Outcome<Following>;
+        fn order(key: &[u8]) -> Outcome<Order>;
+        fn charge(charge: Charge<'_>) -> Outcome<()>;
+    }
+
     steps! { self,
         fn now_ms() -> u64;
         fn select(database: u8) -> ();
@@ -165,24 +169,12 @@ where
         fn zset_select(key: &[u8], rank: u64) -> Outcome<Option<(Bytes, f64)>>;
     }
 
-    fn clock_offset(&self) -> Outcome<i64> {
-        self.inner.clock_offset()
-    }
-
     fn cluster_version(&self) -> u16 {
         self.version
     }
 
-    fn following(&self) -> Outcome<adapter_api::keyspace::Following> {
-        self.inner.following()
-    }
-
     fn metered_version(&self) -> Option<u16> {
         Some(self.version)
-    }
-
-    fn order(&self, key: &[u8]) -> Outcome<Order> {
-        self.inner.order(key)
     }
 
     fn zset_is_ranked(&self, _key: &[u8]) -> Outcome<bool> {
@@ -208,10 +200,6 @@ where
     fn count_work(&self, bytes: u64) {
         self.count(bytes / BYTES);
         self.inner.count_work(bytes);
-    }
-
-    fn charge(&self, charge: Charge<'_>) -> Outcome<()> {
-        self.inner.charge(charge)
     }
 
     fn visit_content(&self, visit: &mut ContentVisitor<'_>) -> Outcome<()> {
@@ -348,17 +336,23 @@ where
     }
 }
 
-impl<K> KeyspaceMut for Metered<K>
-where
-    K: DerefMut,
-    K::Target: KeyspaceMut,
-{
+impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Metered<K> {
+    forward! {
+        fn keeps_revisions() -> bool;
+    }
+
+    forward! { mut
+        fn gathered() -> &mut EventBuffer;
+        fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
+        fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
+    }
+
     steps! { mut self,
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
         fn set_cluster_version(version: u16) -> ();
-        fn note_following(following: adapter_api::keyspace::Following) -> ();
-        fn set_replay(replay: Option<adapter_api::keyspace::Replay>) -> ();
+        fn note_following(following: Following) -> ();
+        fn set_replay(replay: Option<Replay>) -> ();
         fn mark() -> ();
         fn keep() -> ();
         fn undo() -> ();
@@ -381,25 +375,9 @@ where
         fn stream_remove(key: &[u8], name: &[u8]) -> Outcome<()>;
     }
 
-    fn gathered(&mut self) -> &mut EventBuffer {
-        self.inner.gathered()
-    }
-
     fn publish(&mut self, channel: &[u8], message: &[u8], sharded: bool) {
         self.count(STEP + (channel.len() + message.len()) as u64 / BYTES);
         self.inner.publish(channel, message, sharded);
-    }
-
-    fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
-        self.inner.notify(class, name, key);
-    }
-
-    fn notify_of_change(&mut self, class: Class, name: &'static str, key: &[u8]) {
-        self.inner.notify_of_change(class, name, key);
-    }
-
-    fn keeps_revisions(&self) -> bool {
-        self.inner.keeps_revisions()
     }
 
     fn string_put(&mut self, key: &[u8], value: &[u8], deadline: Option<u64>) -> Outcome<()> {
@@ -481,7 +459,6 @@ where
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use adapter_api::version::WITH_LCS_COST;
     use adapter_memory::MemoryKeyspace;

@@ -14,7 +14,6 @@ mod pop;
 mod push;
 mod read;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 
 pub(super) use moving::{ends_of_move, lmove, rpoplpush};
@@ -25,7 +24,7 @@ use adapter_api::keyspace::{Direction, End, Flow, Keyspace};
 use bytes::Bytes;
 
 use crate::command::arg::is;
-use crate::command::{Flags, Group, Keys, Spec};
+use crate::command::{Flags, Group, Keys, Spec, WriteFn};
 
 /// Parses `LEFT` or `RIGHT`.
 pub(super) fn parse_end(word: &[u8]) -> Option<End> {
@@ -63,78 +62,32 @@ fn collect(
 
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::write("lpush", -3, Group::List, push::lpush)
+    push_end("lpush", push::lpush)
         .tells("lpush")
-        .with(
-            Flags::DENYOOM.or(Flags::FAST),
-            "1.0.0",
-            "O(1) for each element added, so O(N) to add N elements when the command is called with \
-             multiple arguments.",
-            "Prepends one or more elements to a list. Creates the key if it doesn't exist.",
-        )
-        .syntax("key element...")
-        .key("RW insert")
+        .doc("1.0.0", "Prepends one or more elements to a list. Creates the key if it doesn't exist.")
         .history(&[("2.4.0", "Accepts multiple `element` arguments.")]),
-    Spec::write("rpush", -3, Group::List, push::rpush)
+    push_end("rpush", push::rpush)
         .tells("rpush")
-        .with(
-            Flags::DENYOOM.or(Flags::FAST),
-            "1.0.0",
-            "O(1) for each element added, so O(N) to add N elements when the command is called with \
-             multiple arguments.",
-            "Appends one or more elements to a list. Creates the key if it doesn't exist.",
-        )
-        .syntax("key element...")
-        .key("RW insert")
+        .doc("1.0.0", "Appends one or more elements to a list. Creates the key if it doesn't exist.")
         .history(&[("2.4.0", "Accepts multiple `element` arguments.")]),
-    Spec::write("lpushx", -3, Group::List, push::lpushx)
+    push_end("lpushx", push::lpushx)
         .tells("lpush")
-        .with(
-            Flags::DENYOOM.or(Flags::FAST),
-            "2.2.0",
-            "O(1) for each element added, so O(N) to add N elements when the command is called with \
-             multiple arguments.",
-            "Prepends one or more elements to a list only when the list exists.",
-        )
-        .syntax("key element...")
-        .key("RW insert")
+        .doc("2.2.0", "Prepends one or more elements to a list only when the list exists.")
         .history(&[("4.0.0", "Accepts multiple `element` arguments.")]),
-    Spec::write("rpushx", -3, Group::List, push::rpushx)
+    push_end("rpushx", push::rpushx)
         .tells("rpush")
-        .with(
-            Flags::DENYOOM.or(Flags::FAST),
-            "2.2.0",
-            "O(1) for each element added, so O(N) to add N elements when the command is called with \
-             multiple arguments.",
-            "Appends an element to a list only when the list exists.",
-        )
-        .syntax("key element...")
-        .key("RW insert")
+        .doc("2.2.0", "Appends an element to a list only when the list exists.")
         .history(&[("4.0.0", "Accepts multiple `element` arguments.")]),
-    Spec::write("lpop", -2, Group::List, pop::lpop)
-        .tells("lpop")
-        .with(
-            Flags::FAST,
-            "1.0.0",
-            "O(N) where N is the number of elements returned",
-            "Returns the first elements in a list after removing it. Deletes the list if the last \
-             element was popped.",
-        )
-        .syntax("key [count@6.2.0]")
-        .key("RW access delete")
-        .history(&[("6.2.0", "Added the `count` argument.")]),
-    Spec::write("rpop", -2, Group::List, pop::rpop)
-        .tells("rpop")
-        .with(
-            Flags::FAST,
-            "1.0.0",
-            "O(N) where N is the number of elements returned",
-            "Returns and removes the last elements of a list. Deletes the list if the last element \
-             was popped.",
-        )
-        .syntax("key [count@6.2.0]")
-        .key("RW access delete")
-        .history(&[("6.2.0", "Added the `count` argument.")]),
+    pop_end("lpop", pop::lpop).tells("lpop").doc(
+        "1.0.0",
+        "Returns the first elements in a list after removing it. Deletes the list if the last \
+         element was popped.",
+    ),
+    pop_end("rpop", pop::rpop).tells("rpop").doc(
+        "1.0.0",
+        "Returns and removes the last elements of a list. Deletes the list if the last element \
+         was popped.",
+    ),
     Spec::write("lmpop", -4, Group::List, pop::lmpop)
         .keys(Keys::Counted { count: 1, extra: 0 })
         .with(
@@ -151,12 +104,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key")
         .key("RO"),
     Spec::read("lindex", 3, Group::List, read::lindex)
-        .with(
-            Flags::NONE,
-            "1.0.0",
+        .doc("1.0.0", "Returns an element from a list by its index.")
+        .costs(
             "O(N) where N is the number of elements to traverse to get to the element at index. This \
              makes asking for the first or the last element of the list O(1).",
-            "Returns an element from a list by its index.",
         )
         .syntax("key index"),
     Spec::read("lrange", 4, Group::List, read::lrange)
@@ -192,12 +143,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW update"),
     Spec::write("ltrim", 4, Group::List, edit::ltrim)
         .tells("ltrim")
-        .with(
-            Flags::NONE,
+        .doc(
             "1.0.0",
-            "O(N) where N is the number of elements to be removed by the operation.",
             "Removes elements from both ends a list. Deletes the list if all elements were trimmed.",
         )
+        .costs("O(N) where N is the number of elements to be removed by the operation.")
         .syntax("key start stop")
         .key("RW delete"),
     Spec::write("lrem", 4, Group::List, edit::lrem)
@@ -248,3 +198,25 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW insert")
         .deprecated("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments"),
 ];
+
+/// `LPUSH` and its variants.
+const fn push_end(name: &'static str, run: WriteFn) -> Spec {
+    Spec::write(name, -3, Group::List, run)
+        .flags(Flags::DENYOOM.or(Flags::FAST))
+        .costs(
+            "O(1) for each element added, so O(N) to add N elements when the command is called with \
+             multiple arguments.",
+        )
+        .syntax("key element...")
+        .key("RW insert")
+}
+
+/// `LPOP` and `RPOP`.
+const fn pop_end(name: &'static str, run: WriteFn) -> Spec {
+    Spec::write(name, -2, Group::List, run)
+        .flags(Flags::FAST)
+        .costs("O(N) where N is the number of elements returned")
+        .syntax("key [count@6.2.0]")
+        .key("RW access delete")
+        .history(&[("6.2.0", "Added the `count` argument.")])
+}

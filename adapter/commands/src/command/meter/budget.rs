@@ -9,7 +9,7 @@ use adapter_api::usage::{Measured, Usage, WORK_EXCEEDED};
 
 use super::counters::Written;
 use super::{Limited, Meter};
-use crate::command::{Call, Flags, Group, Spec, arg, long};
+use crate::command::{Call, Flags, Group, ReadFn, Spec, WriteFn, arg, long};
 
 /// Each element costs work in proportion to its key's length, so a command with a longer key is always metered.
 const MAX_UNMETERED_KEY: usize = 1024;
@@ -129,7 +129,7 @@ impl Budget {
         &mut self,
         keyspace: &dyn Keyspace,
         spec: &Spec,
-        run: fn(&dyn Keyspace, &Call<'_>) -> Outcome<Reply>,
+        run: ReadFn,
         call: &Call<'_>,
     ) -> Outcome<Reply> {
         if !is_metered(spec) {
@@ -147,7 +147,7 @@ impl Budget {
         &mut self,
         keyspace: &mut dyn KeyspaceMut,
         spec: &Spec,
-        run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
+        run: WriteFn,
         call: &Call<'_>,
     ) -> Outcome<Reply> {
         // A flush must not fail for the size of the scripts and users that it writes back.

@@ -120,7 +120,6 @@ fn whole(significand: u64, mut shift: u32) -> String {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {
     use super::*;
 

@@ -10,6 +10,8 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{DIGEST, KeyspaceMut};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::command::in_database_mut;
+
 /// The key that stores the digest.
 pub(crate) const KEY: &[u8] = b"written by scripts";
 
@@ -33,14 +35,11 @@ impl Written {
 /// Chains a run's writes into the stored digest, atomically with the run's effects.
 pub(super) fn add(keyspace: &mut dyn KeyspaceMut, Written(written): Written) -> Outcome<()> {
     let Some(written) = written else { return Ok(()) };
-    let selected = keyspace.selected();
-    keyspace.select(DIGEST);
-    let added = keyspace.string(KEY).and_then(|before| {
+    in_database_mut(keyspace, DIGEST, |keyspace| {
+        let before = keyspace.string(KEY)?;
         let next = xxh3_64_with_seed(&written.to_le_bytes(), decode(before.as_deref()).unwrap_or(0));
         keyspace.string_put(KEY, &next.to_le_bytes(), None)
-    });
-    keyspace.select(selected);
-    added
+    })
 }
 
 /// Decodes the stored digest: 0 if no script has written yet, `None` if it is malformed.
@@ -49,7 +48,6 @@ fn decode(stored: Option<&[u8]>) -> Option<u64> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use adapter_api::keyspace::Keyspace;
     use adapter_memory::MemoryKeyspace;

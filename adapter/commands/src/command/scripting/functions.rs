@@ -220,17 +220,13 @@ fn put(keyspace: &mut dyn KeyspaceMut, new: Vec<Library>, policy: Policy) -> Out
     if owners.len() as u64 > MAX_FUNCTIONS {
         return Err(TOO_MANY);
     }
-    let selected = keyspace.selected();
-    keyspace.select(FUNCTIONS);
-    let result = (|| {
+    in_database_mut(keyspace, FUNCTIONS, |keyspace| {
         if policy == Policy::Flush {
             keyspace.clear_database()?;
         }
         replaced.iter().try_for_each(|library| remove(keyspace, library))?;
         new.iter().try_for_each(|library| write(keyspace, library))
-    })();
-    keyspace.select(selected);
-    result
+    })
 }
 
 fn write(keyspace: &mut dyn KeyspaceMut, library: &Library) -> Outcome<()> {

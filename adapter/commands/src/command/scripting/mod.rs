@@ -42,7 +42,7 @@ use adapter_api::version::{WITH_CACHED_READ_SCRIPTS, WITH_REDIS_8};
 
 use super::wrappers;
 use crate::command::arg::is;
-use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut};
+use crate::command::{Flags, Group, Handler, Keys, Spec, in_database, in_database_mut};
 
 const G: Group = Group::Scripting;
 const NONE: Flags = Flags::NONE;
@@ -52,8 +52,6 @@ const RUNS: Flags = Flags::NOSCRIPT.or(Flags::STALE).or(Flags::SKIP_MONITOR).or(
 const SCRIPT_KEYS: Keys = Keys::Counted { count: 2, extra: 0 };
 const DEPENDS: &str = "Depends on the script that is executed.";
 const DEPENDS_ON_FUNCTION: &str = "Depends on the function that is executed.";
-const CONTAINER: &str = "Depends on subcommand.";
-const HELP: &str = "Returns helpful text about the different subcommands.";
 
 /// The internal command that wraps a script call with its limits and permissions.
 pub const SCRIPT: &str = "raft.script";
@@ -107,44 +105,27 @@ pub(super) static COMMANDS: &[Spec] = &[
     ),
     Spec { flags: Flags::INTERNAL, ..Spec::write(CACHE, 2, G, scripts::cache).keys(Keys::None) }
         .brought_by(WITH_CACHED_READ_SCRIPTS)
-        .with(NONE, "7.2.0", "O(N) in the length of the script", "Caches the script of an EVAL_RO."),
+        .doc("7.2.0", "Caches the script of an EVAL_RO.")
+        .costs("O(N) in the length of the script"),
     Spec::read(READS_ONLY, -3, G, eval::reads_only).keys(Keys::None).with(
         Flags::INTERNAL,
         "7.2.0",
         "O(1)",
         "Tells whether the script of a call says that it writes nothing.",
     ),
-    Spec {
-        subcommands: SUB_SCRIPT,
-        ..Spec::front("script", -2, G, NONE).with(
-            NONE,
-            "2.6.0",
-            CONTAINER,
-            "A container for Lua scripts management commands.",
-        )
-    },
-    Spec {
-        subcommands: SUB_FUNCTION,
-        ..Spec::front("function", -2, G, NONE).with(
-            NONE,
-            "7.0.0",
-            CONTAINER,
-            "A container for function commands.",
-        )
-    },
+    Spec::container("script", G, SUB_SCRIPT).doc("2.6.0", "A container for Lua scripts management commands."),
+    Spec::container("function", G, SUB_FUNCTION).doc("7.0.0", "A container for function commands."),
 ];
 
 static SUB_SCRIPT: &[Spec] = &[
     Spec::front("debug", 3, G, Flags::NOSCRIPT)
-        .with(NONE, "3.2.0", "O(1)", "Sets the debug mode of server-side Lua scripts.")
+        .doc("3.2.0", "Sets the debug mode of server-side Lua scripts.")
         .syntax("mode(YES | SYNC | NO)"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("exists", -3, G, scripts::exists).keys(Keys::None) }
-        .with(
-            NONE,
-            "2.6.0",
+        .doc("2.6.0", "Determines whether server-side Lua scripts exist in the script cache.")
+        .costs(
             "O(N) with N being the number of scripts to check (so checking a single script is an \
              O(1) operation).",
-            "Determines whether server-side Lua scripts exist in the script cache.",
         )
         .syntax("sha1...")
         .tips("request_policy:all_shards response_policy:agg_logical_and"),
@@ -153,39 +134,28 @@ static SUB_SCRIPT: &[Spec] = &[
         ..Spec::read("show", 3, G, scripts::show).keys(Keys::None)
     }
     .brought_by(WITH_REDIS_8)
-    .with(NONE, "8.0.0", "O(1)", "Returns the source of a script in the script cache.")
+    .doc("8.0.0", "Returns the source of a script in the script cache.")
     .syntax("sha1"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::write("flush", -2, G, scripts::flush).keys(Keys::None) }
-        .with(
-            NONE,
-            "2.6.0",
-            "O(N) with N being the number of scripts in cache",
-            "Removes all server-side Lua scripts from the script cache.",
-        )
+        .doc("2.6.0", "Removes all server-side Lua scripts from the script cache.")
+        .costs("O(N) with N being the number of scripts in cache")
         .syntax("[flush-type(ASYNC | SYNC)@6.2.0]")
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .history(&[("6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers.")]),
-    Spec { flags: ANY_STATE, ..Spec::read("help", 2, G, scripts::help).keys(Keys::None) }
-        .with(NONE, "5.0.0", "O(1)", HELP),
+    Spec { handler: Handler::Read(scripts::help), ..Spec::help(G, "5.0.0") },
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("kill", 2, G, scripts::kill).keys(Keys::None) }
-        .with(NONE, "2.6.0", "O(1)", "Terminates a server-side Lua script during execution.")
-        .flags(Flags::ALLOW_BUSY)
+        .with(Flags::ALLOW_BUSY, "2.6.0", "O(1)", "Terminates a server-side Lua script during execution.")
         .tips("request_policy:all_shards response_policy:one_succeeded"),
     Spec {
         flags: Flags::NOSCRIPT.or(Flags::STALE),
         ..Spec::write("load", 3, G, scripts::load).keys(Keys::None)
     }
-    .with(
-        NONE,
-        "2.6.0",
-        "O(N) with N being the length in bytes of the script body.",
-        "Loads a server-side Lua script to the script cache.",
-    )
+    .doc("2.6.0", "Loads a server-side Lua script to the script cache.")
+    .costs("O(N) with N being the length in bytes of the script body.")
     .syntax("script")
     .tips("request_policy:all_nodes response_policy:all_succeeded"),
 ];
 
-const ANY_STATE: Flags = Flags::LOADING.or(Flags::STALE);
 /// The flags of commands that modify libraries.
 const CHANGES: Flags = Flags::NOSCRIPT.or(Flags::WRITE);
 
@@ -195,12 +165,9 @@ static SUB_FUNCTION: &[Spec] = &[
         .with(CHANGES, "7.0.0", "O(1)", "Deletes a library and its functions.")
         .syntax("library-name")
         .tips("request_policy:all_shards response_policy:all_succeeded"),
-    Spec { flags: Flags::NOSCRIPT, ..Spec::read("dump", 2, G, functions::dump).keys(Keys::None) }.with(
-        NONE,
-        "7.0.0",
-        "O(N) where N is the number of functions",
-        "Dumps all libraries into a serialized binary payload.",
-    ),
+    Spec { flags: Flags::NOSCRIPT, ..Spec::read("dump", 2, G, functions::dump).keys(Keys::None) }
+        .doc("7.0.0", "Dumps all libraries into a serialized binary payload.")
+        .costs("O(N) where N is the number of functions"),
     Spec::write("flush", -2, G, functions::flush)
         .keys(Keys::None)
         .with(
@@ -211,19 +178,13 @@ static SUB_FUNCTION: &[Spec] = &[
         )
         .syntax("[flush-type(ASYNC | SYNC)]")
         .tips("request_policy:all_shards response_policy:all_succeeded"),
-    Spec { flags: ANY_STATE, ..Spec::read("help", 2, G, functions::help).keys(Keys::None) }
-        .with(NONE, "7.0.0", "O(1)", HELP),
+    Spec { handler: Handler::Read(functions::help), ..Spec::help(G, "7.0.0") },
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("kill", 2, G, functions::kill).keys(Keys::None) }
-        .with(NONE, "7.0.0", "O(1)", "Terminates a function during execution.")
-        .flags(Flags::ALLOW_BUSY)
+        .with(Flags::ALLOW_BUSY, "7.0.0", "O(1)", "Terminates a function during execution.")
         .tips("request_policy:all_shards response_policy:one_succeeded"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("list", -2, G, functions::list).keys(Keys::None) }
-        .with(
-            NONE,
-            "7.0.0",
-            "O(N) where N is the number of functions",
-            "Returns information about all libraries.",
-        )
+        .doc("7.0.0", "Returns information about all libraries.")
+        .costs("O(N) where N is the number of functions")
         .syntax("[LIBRARYNAME library-name-pattern] [WITHCODE]")
         .tips("nondeterministic_output_order"),
     Spec::write("load", -3, G, functions::load)
@@ -247,8 +208,7 @@ static SUB_FUNCTION: &[Spec] = &[
         .syntax("serialized-value [policy(FLUSH | APPEND | REPLACE)]")
         .tips("request_policy:all_shards response_policy:all_succeeded"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("stats", 2, G, functions::stats).keys(Keys::None) }
-        .with(NONE, "7.0.0", "O(1)", "Returns information about a function during execution.")
-        .flags(Flags::ALLOW_BUSY)
+        .with(Flags::ALLOW_BUSY, "7.0.0", "O(1)", "Returns information about a function during execution.")
         .tips("nondeterministic_output request_policy:all_shards response_policy:special"),
 ];
 

@@ -1,7 +1,5 @@
 //! Scripts over a keyspace in memory.
 
-#![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
-
 use std::sync::Arc;
 
 use adapter_api::error::{Outcome, Stop};

@@ -136,7 +136,6 @@ fn number(text: &[u8]) -> Option<u64> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
 mod tests {
     use super::*;
 

@@ -44,7 +44,6 @@ mod release;
 mod restore;
 mod table;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 #[cfg(test)]
 mod thresholds;

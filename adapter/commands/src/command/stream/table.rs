@@ -1,10 +1,9 @@
 //! The table of the stream commands.
 
-use adapter_api::version::WITH_REDIS_8;
-pub(in crate::command) use adapter_api::version::WITH_STREAMS as VERSION;
+use adapter_api::version::{FIRST, WITH_REDIS_8};
 
 use super::{add, claim, delete, groups, idempotence, idle, info, pending, range, read, release};
-use crate::command::{Flags, Group, Keys, Spec};
+use crate::command::{Flags, Group, Handler, Keys, Spec};
 
 const G: Group = Group::Stream;
 const NONE: Flags = Flags::NONE;
@@ -12,7 +11,6 @@ const FAST: Flags = Flags::FAST;
 /// The key of a subcommand.
 const SUB_KEY: Keys = Keys::Range { first: 2, last: 2, step: 1 };
 const WAITS: Flags = Flags::BLOCKING.or(Flags::MOVABLE_KEYS);
-const OF_SERVER: Flags = Flags::LOADING.or(Flags::STALE);
 
 const PER_ID_AND_GROUP: &str = "O(1) for each ID; with DELREF or ACKED, for each ID and consumer group.";
 const RANGE_COST: &str = "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 \
@@ -25,7 +23,6 @@ const READ_GROUP_COST: &str = "For each stream mentioned: O(M) with M being the 
 pub(crate) static COMMANDS: &[Spec] = &[
     super::restore::COMMAND,
     Spec::write("xack", -4, G, pending::xack)
-        .brought_by(VERSION)
         .with(
             FAST,
             "5.0.0",
@@ -46,7 +43,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key group [condition(KEEPREF | DELREF | ACKED)] IDS(numids:integer id...)")
         .key("RW update delete"),
     Spec::write("xadd", -5, G, add::xadd)
-        .brought_by(VERSION)
         .with(
             FAST.or(Flags::DENYOOM),
             "5.0.0",
@@ -70,7 +66,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
             ("8.6.0", "Added the `IDMP` and `IDMPAUTO` options."),
         ]),
     Spec::write("xautoclaim", -6, G, claim::xautoclaim)
-        .brought_by(VERSION)
         .with(
             FAST,
             "6.2.0",
@@ -92,7 +87,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key [IDMP-DURATION idmp-duration:integer] [IDMP-MAXSIZE idmp-maxsize:integer]")
         .key("RW update"),
     Spec::write("xclaim", -6, G, claim::xclaim)
-        .brought_by(VERSION)
         .with(
             FAST,
             "5.0.0",
@@ -107,7 +101,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW update")
         .tips("nondeterministic_output"),
     Spec::write("xdel", -3, G, delete::xdel)
-        .brought_by(VERSION)
         .with(
             FAST,
             "5.0.0",
@@ -147,31 +140,23 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "O(N) with N being the number of pending entries.",
         "The time until a pending entry of a group can be claimed",
     ),
-    Spec { subcommands: XGROUP, ..Spec::front("xgroup", -2, G, NONE) }.with(
-        NONE,
-        "5.0.0",
-        "Depends on subcommand.",
-        "A container for consumer groups commands.",
-    ),
-    Spec { subcommands: XINFO, ..Spec::front("xinfo", -2, G, NONE) }.with(
-        NONE,
-        "5.0.0",
-        "Depends on subcommand.",
-        "A container for stream introspection commands.",
-    ),
+    Spec::container("xgroup", G, XGROUP)
+        .doc("5.0.0", "A container for consumer groups commands.")
+        .brought_by(FIRST),
+    Spec::container("xinfo", G, XINFO)
+        .doc("5.0.0", "A container for stream introspection commands.")
+        .brought_by(FIRST),
     Spec::read("xlen", 2, G, range::xlen)
-        .brought_by(VERSION)
         .with(FAST, "5.0.0", "O(1)", "Return the number of messages in a stream.")
         .syntax("key")
         .key("RO"),
-    Spec::read(UNREAD, 2, G, read::unread).brought_by(VERSION).with(
+    Spec::read(UNREAD, 2, G, read::unread).with(
         Flags::INTERNAL,
         "7.2.0",
         "O(N) with N being the number of groups.",
         "For each group of a stream, about how many entries it has not read",
     ),
     Spec::read("xpending", -3, G, pending::xpending)
-        .brought_by(VERSION)
         .with(
             Flags::SLOW,
             "5.0.0",
@@ -189,18 +174,14 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .tips("nondeterministic_output")
         .history(&[("6.2.0", "Added the `IDLE` option and exclusive range intervals.")]),
     Spec::read("xrange", -4, G, range::xrange)
-        .brought_by(VERSION)
-        .with(
-            NONE,
-            "5.0.0",
+        .doc("5.0.0", "Returns the messages from a stream within a range of IDs.")
+        .costs(
             "O(N) with N being the number of elements being returned. If N is constant (e.g. always \
              asking for the first 10 elements with COUNT), you can consider it O(1).",
-            "Returns the messages from a stream within a range of IDs.",
         )
         .syntax("key start:string end:string [COUNT count]")
         .history(&[("6.2.0", "Added exclusive ranges.")]),
     Spec::read("xread", -4, G, read::xread)
-        .brought_by(VERSION)
         .keys(Keys::Found(read::keys))
         .with(
             WAITS,
@@ -212,7 +193,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("[COUNT count] [BLOCK milliseconds] STREAMS(key... id...)")
         .keys_behind("STREAMS", 1, "RO access"),
     Spec::write("xreadgroup", -7, G, read::xreadgroup)
-        .brought_by(VERSION)
         .keys(Keys::Found(read::keys))
         .with(
             WAITS,
@@ -227,7 +207,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .keys_behind("STREAMS", 4, "RO access"),
     Spec::read("xrevrange", -4, G, range::xrevrange)
-        .brought_by(VERSION)
         .with(
             NONE,
             "5.0.0",
@@ -237,7 +216,6 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .syntax("key end:string start:string [COUNT count]")
         .history(&[("6.2.0", "Added exclusive ranges.")]),
     Spec::write("xsetid", -3, G, range::xsetid)
-        .brought_by(VERSION)
         .with(FAST.or(Flags::DENYOOM), "5.0.0", "O(1)", "An internal command for replicating stream values.")
         .syntax(
             "key last-id [ENTRIESADDED entries-added:integer@7.0.0] [MAXDELETEDID \
@@ -246,14 +224,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .key("RW update")
         .history(&[("7.0.0", "Added the `entries_added` and `max_deleted_entry_id` arguments.")]),
     Spec::write("xtrim", -4, G, add::xtrim)
-        .brought_by(VERSION)
-        .with(
-            NONE,
-            "5.0.0",
+        .doc("5.0.0", "Deletes messages from the beginning of a stream.")
+        .costs(
             "O(N), with N being the number of evicted entries. Constant times are very small \
              however, since entries are organized in macro nodes containing multiple entries that \
              can be released with a single deallocation.",
-            "Deletes messages from the beginning of a stream.",
         )
         .syntax(
             "key trim(strategy(MAXLEN | MINID@6.2.0) [operator(equal== | approximately=~)] threshold \
@@ -271,45 +246,31 @@ pub(in crate::command) const CLAIMABLE: &str = "raft.claimable";
 
 static XGROUP: &[Spec] = &[
     Spec::write("create", -5, G, groups::create)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
         .with(Flags::DENYOOM, "5.0.0", "O(1)", "Creates a consumer group.")
         .syntax("key group id-selector(id | new-id=$) [MKSTREAM] [ENTRIESREAD entries-read:integer]")
         .key("RW insert")
         .history(&[("7.0.0", "Added the `entries_read` named argument.")]),
     Spec::write("createconsumer", 5, G, groups::create_consumer)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
         .with(Flags::DENYOOM, "6.2.0", "O(1)", "Creates a consumer in a consumer group.")
         .syntax("key group consumer")
         .key("RW insert"),
     Spec::write("delconsumer", 5, G, groups::delete_consumer)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
-        .with(NONE, "5.0.0", "O(1)", "Deletes a consumer from a consumer group.")
+        .doc("5.0.0", "Deletes a consumer from a consumer group.")
         .syntax("key group consumer")
         .key("RW delete"),
     Spec::write("destroy", 4, G, groups::destroy)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
-        .with(
-            NONE,
-            "5.0.0",
-            "O(N) where N is the number of entries in the group's pending entries list (PEL).",
-            "Destroys a consumer group.",
-        )
+        .doc("5.0.0", "Destroys a consumer group.")
+        .costs("O(N) where N is the number of entries in the group's pending entries list (PEL).")
         .syntax("key group")
         .key("RW delete"),
-    Spec { flags: OF_SERVER, ..Spec::read("help", 2, G, groups::help).keys(Keys::None) }.with(
-        NONE,
-        "5.0.0",
-        "O(1)",
-        "Returns helpful text about the different subcommands.",
-    ),
+    Spec { handler: Handler::Read(groups::help), ..Spec::help(G, "5.0.0") }.brought_by(FIRST),
     Spec::write("setid", -5, G, groups::setid)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
-        .with(NONE, "5.0.0", "O(1)", "Sets the last-delivered ID of a consumer group.")
+        .doc("5.0.0", "Sets the last-delivered ID of a consumer group.")
         .syntax("key group id-selector(id | new-id=$) [ENTRIESREAD entriesread:integer/entries-read]")
         .key("RW update")
         .history(&[("7.0.0", "Added the optional `entries_read` argument.")]),
@@ -317,26 +278,18 @@ static XGROUP: &[Spec] = &[
 
 static XINFO: &[Spec] = &[
     Spec::read("consumers", 4, G, info::consumers)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
         .with(Flags::SLOW, "5.0.0", "O(1)", "Returns a list of the consumers in a consumer group.")
         .syntax("key group")
         .tips("nondeterministic_output")
         .history(&[("7.2.0", "Added the `inactive` field.")]),
     Spec::read("groups", 3, G, info::groups)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
         .with(Flags::SLOW, "5.0.0", "O(1)", "Returns a list of the consumer groups of a stream.")
         .syntax("key")
         .history(&[("7.0.0", "Added the `entries-read` and `lag` fields")]),
-    Spec { flags: OF_SERVER, ..Spec::read("help", 2, G, info::help).keys(Keys::None) }.with(
-        NONE,
-        "5.0.0",
-        "O(1)",
-        "Returns helpful text about the different subcommands.",
-    ),
+    Spec { handler: Handler::Read(info::help), ..Spec::help(G, "5.0.0") }.brought_by(FIRST),
     Spec::read("stream", -3, G, info::stream)
-        .brought_by(VERSION)
         .keys(SUB_KEY)
         .with(Flags::SLOW, "5.0.0", "O(1)", "Returns information about a stream.")
         .syntax("key [full-block(FULL [COUNT count])]")

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::expiry::Expiry;
 use super::options::SetOptions;
 use crate::command::arg::{is, meta_of};
+use crate::command::wall_clock::TimeFormat;
 use crate::command::{Call, legacy, text};
 
 /// `GET key`
@@ -74,21 +75,21 @@ pub(super) fn setnx(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
 
 /// `SETEX key seconds value`
 pub(super) fn setex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set_with_expiry(keyspace, call, true, "setex")
+    set_with_expiry(keyspace, call, TimeFormat::EX, "setex")
 }
 
 /// `PSETEX key milliseconds value`
 pub(super) fn psetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set_with_expiry(keyspace, call, false, "psetex")
+    set_with_expiry(keyspace, call, TimeFormat::PX, "psetex")
 }
 
 fn set_with_expiry(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,
-    seconds: bool,
+    format: TimeFormat,
     command: &str,
 ) -> Outcome<Reply> {
-    let expiry = Expiry { text: call.arg(2), seconds, absolute: false };
+    let expiry = Expiry { text: call.arg(2), format };
     let deadline = expiry.deadline(&*keyspace, command)?;
     keyspace.string_put(call.key(), call.arg(3), Some(deadline))?;
     notify_set(keyspace, call.key(), true);

@@ -1,21 +1,18 @@
 //! Tests of the string commands. The expected replies are those of Redis 7.0.
 
-#![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
-
 use adapter_api::Reply;
 use adapter_api::keyspace::Keyspace;
 use adapter_memory::MemoryKeyspace;
 
 use super::compare::DIGEST_DIGITS;
 use super::counter::MAX_NUMBER_BYTES;
-use crate::command;
+use crate::transcript;
 
 const NOW: u64 = 1_700_000_000_000;
 
 /// Runs a command whose arguments have no blanks, and shows the reply in a line.
 fn run(keyspace: &mut MemoryKeyspace, line: &str) -> String {
-    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    show(&command::write(keyspace, &args, 1).unwrap_or_else(Reply::from))
+    show(&transcript::call(keyspace, line))
 }
 
 fn show(reply: &Reply) -> String {

@@ -22,7 +22,6 @@ mod tests;
 mod write;
 
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::version::WITH_VECTOR_SETS as VERSION;
 
 pub use self::records::{Element, Layout, Quantization, VectorSet, visit_all};
 use super::arg::{self, is};
@@ -43,55 +42,49 @@ const RETURNED: &str = "O(N) where N is the number of elements returned";
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::write("vadd", -5, G, write::vadd)
-        .brought_by(VERSION)
         .with(Flags::DENYOOM, SINCE, ONE, "Adds an element to a vector set, or replaces its vector.")
-        .syntax("key [REDUCE dim:integer] format(FP32 | VALUES) vector... element [CAS] [quant(NOQUANT | Q8 | BIN)] [EF effort:integer] [SETATTR attributes] [M links:integer]"),
+        .syntax(
+            "key [REDUCE dim:integer] format(FP32 | VALUES) vector... element [CAS] [quant(NOQUANT | Q8 | \
+             BIN)] [EF effort:integer] [SETATTR attributes] [M links:integer]",
+        ),
     Spec::write("vrem", 3, G, write::vrem)
-        .brought_by(VERSION)
-        .with(Flags::NONE, SINCE, "O(1)", "Removes an element from a vector set.")
+        .doc(SINCE, "Removes an element from a vector set.")
         .syntax("key element"),
     Spec::write("vsetattr", 4, G, write::vsetattr)
-        .brought_by(VERSION)
         .with(Flags::FAST.or(Flags::DENYOOM), SINCE, ONE, "Sets or removes the attributes of an element.")
         .syntax("key element attributes"),
     Spec::read("vsim", -4, G, search::vsim)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, SCAN, "Returns the elements that are most similar to a vector.")
-        .syntax("key format(ELE | FP32 | VALUES) vector... [WITHSCORES] [WITHATTRIBS] [COUNT count:integer] [EPSILON delta:double] [EF effort:integer] [FILTER expression] [FILTER-EF filter-effort:integer] [TRUTH] [NOTHREAD]"),
+        .syntax(
+            "key format(ELE | FP32 | VALUES) vector... [WITHSCORES] [WITHATTRIBS] [COUNT count:integer] \
+             [EPSILON delta:double] [EF effort:integer] [FILTER expression] [FILTER-EF \
+             filter-effort:integer] [TRUTH] [NOTHREAD]",
+        ),
     Spec::read("vlinks", -3, G, search::vlinks)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, SCAN, "Returns the nearest neighbors of an element.")
         .syntax("key element [WITHSCORES]"),
     Spec::read("vcard", 2, G, read::vcard)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the number of elements in a vector set.")
         .syntax("key"),
     Spec::read("vdim", 2, G, read::vdim)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the dimension of a vector set.")
         .syntax("key"),
     Spec::read("vinfo", 2, G, read::vinfo)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the size and the options of a vector set.")
         .syntax("key"),
     Spec::read("vismember", 3, G, read::vismember)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Determines whether an element is in a vector set.")
         .syntax("key element"),
     Spec::read("vemb", -3, G, read::vemb)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, ONE, "Returns the vector of an element.")
         .syntax("key element [RAW]"),
     Spec::read("vgetattr", 3, G, read::vgetattr)
-        .brought_by(VERSION)
         .with(Flags::FAST, SINCE, "O(1)", "Returns the attributes of an element.")
         .syntax("key element"),
     Spec::read("vrange", -4, G, read::vrange)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, RETURNED, "Returns the elements in a lexicographical range.")
         .syntax("key start end [count:integer]"),
     Spec::read("vrandmember", -2, G, read::vrandmember)
-        .brought_by(VERSION)
         .with(Flags::SLOW, SINCE, RETURNED, "Returns random elements of a vector set.")
         .syntax("key [count:integer]"),
 ];

@@ -1,5 +1,4 @@
 //! Limits and properties. The tests in `tests/tests/interop/vector_sets` compare replies with Redis.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 use adapter_api::version::WITH_VECTOR_SETS;
 use adapter_api::{KeyspaceMut, Reply};

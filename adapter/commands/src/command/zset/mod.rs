@@ -23,7 +23,6 @@ mod remove;
 mod source;
 mod table;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 mod walk;
 

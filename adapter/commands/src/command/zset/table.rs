@@ -1,7 +1,10 @@
 //! The table of the sorted-set commands.
 
 use super::{add, algebra, pop, range, rank, read, remove};
-use crate::command::{Flags, Group, Keys, Spec};
+use crate::command::{Flags, Group, Keys, ReadFn, Spec, WriteFn};
+
+const REMOVAL_COST: &str = "O(log(N)+M) with N being the number of elements in the sorted set and M the number \
+    of elements removed by the operation.";
 
 /// The commands of this group.
 pub(crate) static COMMANDS: &[Spec] = &[
@@ -63,12 +66,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key min max"),
     Spec::read("zscan", -3, Group::SortedSet, read::zscan)
-        .with(
-            Flags::NONE,
-            "2.8.0",
+        .doc("2.8.0", "Iterates over members and scores of a sorted set.")
+        .costs(
             "O(1) for every call. O(N) for a complete iteration, including enough command calls for \
              the cursor to return back to 0. N is the number of elements inside the collection.",
-            "Iterates over members and scores of a sorted set.",
         )
         .syntax("key cursor [MATCH pattern] [COUNT count] [NOSCORES]")
         .tips("nondeterministic_output"),
@@ -81,91 +82,37 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("key [options(count [WITHSCORES])]")
         .tips("nondeterministic_output"),
-    Spec::read("zrank", -3, Group::SortedSet, rank::zrank)
-        .with(
-            Flags::FAST.or(Flags::SLOW),
-            "2.0.0",
-            "O(log(N))",
-            "Returns the index of a member in a sorted set ordered by ascending scores.",
-        )
-        .syntax("key member [WITHSCORE]")
-        .history(&[("7.2.0", "Added the optional `WITHSCORE` argument.")]),
-    Spec::read("zrevrank", -3, Group::SortedSet, rank::zrevrank)
-        .with(
-            Flags::FAST.or(Flags::SLOW),
-            "2.0.0",
-            "O(log(N))",
-            "Returns the index of a member in a sorted set ordered by descending scores.",
-        )
-        .syntax("key member [WITHSCORE]")
-        .history(&[("7.2.0", "Added the optional `WITHSCORE` argument.")]),
-    Spec::read("zrange", -4, Group::SortedSet, range::zrange)
-        .with(
-            Flags::SLOW,
-            "1.2.0",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements returned.",
-            "Returns members in a sorted set within a range of indexes.",
-        )
+    rank_of("zrank", rank::zrank)
+        .doc("2.0.0", "Returns the index of a member in a sorted set ordered by ascending scores."),
+    rank_of("zrevrank", rank::zrevrank)
+        .doc("2.0.0", "Returns the index of a member in a sorted set ordered by descending scores."),
+    range_by_rank("zrange", range::zrange)
+        .doc("1.2.0", "Returns members in a sorted set within a range of indexes.")
         .syntax(
             "key start:string stop:string [sortby(BYSCORE | BYLEX)@6.2.0] [REV@6.2.0] [LIMIT(offset \
              count)@6.2.0] [WITHSCORES]",
         )
         .history(&[("6.2.0", "Added the `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options.")]),
-    Spec::read("zrevrange", -4, Group::SortedSet, range::zrevrange)
-        .with(
-            Flags::SLOW,
-            "1.2.0",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements returned.",
-            "Returns members in a sorted set within a range of indexes in reverse order.",
-        )
+    range_by_rank("zrevrange", range::zrevrange)
+        .doc("1.2.0", "Returns members in a sorted set within a range of indexes in reverse order.")
         .syntax("key start stop [WITHSCORES]")
         .deprecated("6.2.0", "`ZRANGE` with the `REV` argument"),
-    Spec::read("zrangebyscore", -4, Group::SortedSet, range::zrangebyscore)
-        .with(
-            Flags::SLOW,
-            "1.0.5",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements being returned. If M is constant (e.g. always asking for the first 10 elements \
-             with LIMIT), you can consider it O(log(N)).",
-            "Returns members in a sorted set within a range of scores.",
-        )
+    range_by_value("zrangebyscore", range::zrangebyscore)
+        .doc("1.0.5", "Returns members in a sorted set within a range of scores.")
         .syntax("key min:double max:double [WITHSCORES@2.0.0] [LIMIT(offset count)]")
         .history(&[("2.0.0", "Added the `WITHSCORES` modifier.")])
         .deprecated("6.2.0", "`ZRANGE` with the `BYSCORE` argument"),
-    Spec::read("zrevrangebyscore", -4, Group::SortedSet, range::zrevrangebyscore)
-        .with(
-            Flags::SLOW,
-            "2.2.0",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements being returned. If M is constant (e.g. always asking for the first 10 elements \
-             with LIMIT), you can consider it O(log(N)).",
-            "Returns members in a sorted set within a range of scores in reverse order.",
-        )
+    range_by_value("zrevrangebyscore", range::zrevrangebyscore)
+        .doc("2.2.0", "Returns members in a sorted set within a range of scores in reverse order.")
         .syntax("key max:double min:double [WITHSCORES] [LIMIT(offset count)]")
         .history(&[("2.1.6", "`min` and `max` can be exclusive.")])
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYSCORE` arguments"),
-    Spec::read("zrangebylex", -4, Group::SortedSet, range::zrangebylex)
-        .with(
-            Flags::SLOW,
-            "2.8.9",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements being returned. If M is constant (e.g. always asking for the first 10 elements \
-             with LIMIT), you can consider it O(log(N)).",
-            "Returns members in a sorted set within a lexicographical range.",
-        )
+    range_by_value("zrangebylex", range::zrangebylex)
+        .doc("2.8.9", "Returns members in a sorted set within a lexicographical range.")
         .syntax("key min max [LIMIT(offset count)]")
         .deprecated("6.2.0", "`ZRANGE` with the `BYLEX` argument"),
-    Spec::read("zrevrangebylex", -4, Group::SortedSet, range::zrevrangebylex)
-        .with(
-            Flags::SLOW,
-            "2.8.9",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements being returned. If M is constant (e.g. always asking for the first 10 elements \
-             with LIMIT), you can consider it O(log(N)).",
-            "Returns members in a sorted set within a lexicographical range in reverse order.",
-        )
+    range_by_value("zrevrangebylex", range::zrevrangebylex)
+        .doc("2.8.9", "Returns members in a sorted set within a lexicographical range in reverse order.")
         .syntax("key max min [LIMIT(offset count)]")
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYLEX` arguments"),
     Spec::write("zrangestore", -5, Group::SortedSet, range::zrangestore)
@@ -198,8 +145,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .with(
             Flags::SLOW,
             "2.0.0",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements removed by the operation.",
+            REMOVAL_COST,
             "Removes members in a sorted set within a range of indexes. Deletes the sorted set if \
              all members were removed.",
         )
@@ -210,8 +156,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .with(
             Flags::SLOW,
             "1.2.0",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements removed by the operation.",
+            REMOVAL_COST,
             "Removes members in a sorted set within a range of scores. Deletes the sorted set if all \
              members were removed.",
         )
@@ -222,8 +167,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .with(
             Flags::SLOW,
             "2.8.9",
-            "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
-             elements removed by the operation.",
+            REMOVAL_COST,
             "Removes members in a sorted set within a lexicographical range. Deletes the sorted set \
              if all members were removed.",
         )
@@ -265,82 +209,97 @@ pub(crate) static COMMANDS: &[Spec] = &[
         )
         .syntax("numkeys key... where(MIN | MAX) [COUNT count]")
         .key("RW access delete"),
-    Spec::read("zunion", -3, Group::SortedSet, algebra::zunion)
-        .keys(Keys::Counted { count: 1, extra: 0 })
-        .with(
-            Flags::MOVABLE_KEYS.or(Flags::SLOW),
-            "6.2.0",
+    combine("zunion", algebra::zunion)
+        .doc("6.2.0", "Returns the union of multiple sorted sets.")
+        .costs(
             "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M \
              being the number of elements in the resulting sorted set.",
-            "Returns the union of multiple sorted sets.",
         )
         .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]"),
-    Spec::read("zinter", -3, Group::SortedSet, algebra::zinter)
-        .keys(Keys::Counted { count: 1, extra: 0 })
-        .with(
-            Flags::MOVABLE_KEYS.or(Flags::SLOW),
-            "6.2.0",
+    combine("zinter", algebra::zinter)
+        .doc("6.2.0", "Returns the intersect of multiple sorted sets.")
+        .costs(
             "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the \
              number of input sorted sets and M being the number of elements in the resulting sorted \
              set.",
-            "Returns the intersect of multiple sorted sets.",
         )
         .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]"),
-    Spec::read("zdiff", -3, Group::SortedSet, algebra::zdiff)
-        .keys(Keys::Counted { count: 1, extra: 0 })
-        .with(
-            Flags::MOVABLE_KEYS.or(Flags::SLOW),
-            "6.2.0",
+    combine("zdiff", algebra::zdiff)
+        .doc("6.2.0", "Returns the difference between multiple sorted sets.")
+        .costs(
             "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, \
              N is the size of the first set, and K is the size of the result set.",
-            "Returns the difference between multiple sorted sets.",
         )
         .syntax("numkeys key... [WITHSCORES]"),
-    Spec::read("zintercard", -3, Group::SortedSet, algebra::zintercard)
-        .keys(Keys::Counted { count: 1, extra: 0 })
-        .with(
-            Flags::MOVABLE_KEYS.or(Flags::SLOW),
-            "7.0.0",
+    combine("zintercard", algebra::zintercard)
+        .doc("7.0.0", "Returns the number of members of the intersect of multiple sorted sets.")
+        .costs(
             "O(N*K) worst case with N being the smallest input sorted set, K being the number of \
              input sorted sets.",
-            "Returns the number of members of the intersect of multiple sorted sets.",
         )
         .syntax("numkeys key... [LIMIT limit]"),
-    Spec::write("zunionstore", -4, Group::SortedSet, algebra::zunionstore)
-        .keys(Keys::Counted { count: 2, extra: 1 })
-        .with(
-            Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::SLOW),
-            "2.0.0",
+    combine_and_store("zunionstore", algebra::zunionstore)
+        .doc("2.0.0", "Stores the union of multiple sorted sets in a key.")
+        .costs(
             "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M \
              being the number of elements in the resulting sorted set.",
-            "Stores the union of multiple sorted sets in a key.",
         )
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]")
-        .key("OW update")
-        .key("RO access"),
-    Spec::write("zinterstore", -4, Group::SortedSet, algebra::zinterstore)
-        .keys(Keys::Counted { count: 2, extra: 1 })
-        .with(
-            Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::SLOW),
-            "2.0.0",
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]"),
+    combine_and_store("zinterstore", algebra::zinterstore)
+        .doc("2.0.0", "Stores the intersect of multiple sorted sets in a key.")
+        .costs(
             "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the \
              number of input sorted sets and M being the number of elements in the resulting sorted \
              set.",
-            "Stores the intersect of multiple sorted sets in a key.",
         )
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]")
-        .key("OW update")
-        .key("RO access"),
-    Spec::write("zdiffstore", -4, Group::SortedSet, algebra::zdiffstore)
-        .keys(Keys::Counted { count: 2, extra: 1 })
-        .with(
-            Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::SLOW),
-            "6.2.0",
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]"),
+    combine_and_store("zdiffstore", algebra::zdiffstore)
+        .doc("6.2.0", "Stores the difference of multiple sorted sets in a key.")
+        .costs(
             "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, \
              N is the size of the first set, and K is the size of the result set.",
-            "Stores the difference of multiple sorted sets in a key.",
         )
-        .syntax("destination numkeys key...")
-        .key("OW update")
-        .key("RO access"),
+        .syntax("destination numkeys key..."),
 ];
+
+/// `ZRANGE` and `ZREVRANGE`.
+const fn range_by_rank(name: &'static str, run: ReadFn) -> Spec {
+    Spec::read(name, -4, Group::SortedSet, run).flags(Flags::SLOW).costs(
+        "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
+         elements returned.",
+    )
+}
+
+/// `ZRANGEBYSCORE`, `ZRANGEBYLEX` and their reverse forms.
+const fn range_by_value(name: &'static str, run: ReadFn) -> Spec {
+    Spec::read(name, -4, Group::SortedSet, run).flags(Flags::SLOW).costs(
+        "O(log(N)+M) with N being the number of elements in the sorted set and M the number of \
+         elements being returned. If M is constant (e.g. always asking for the first 10 elements \
+         with LIMIT), you can consider it O(log(N)).",
+    )
+}
+
+/// `ZRANK` and `ZREVRANK`.
+const fn rank_of(name: &'static str, run: ReadFn) -> Spec {
+    Spec::read(name, -3, Group::SortedSet, run)
+        .flags(Flags::FAST.or(Flags::SLOW))
+        .costs("O(log(N))")
+        .syntax("key member [WITHSCORE]")
+        .history(&[("7.2.0", "Added the optional `WITHSCORE` argument.")])
+}
+
+/// A read of several sorted sets.
+const fn combine(name: &'static str, run: ReadFn) -> Spec {
+    Spec::read(name, -3, Group::SortedSet, run)
+        .keys(Keys::Counted { count: 1, extra: 0 })
+        .flags(Flags::MOVABLE_KEYS.or(Flags::SLOW))
+}
+
+/// A command that stores a combination of sorted sets.
+const fn combine_and_store(name: &'static str, run: WriteFn) -> Spec {
+    Spec::write(name, -4, Group::SortedSet, run)
+        .keys(Keys::Counted { count: 2, extra: 1 })
+        .flags(Flags::DENYOOM.or(Flags::MOVABLE_KEYS).or(Flags::SLOW))
+        .key("OW update")
+        .key("RO access")
+}

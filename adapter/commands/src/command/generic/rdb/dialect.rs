@@ -2,10 +2,8 @@
 //!
 //! Redis and Valkey share RDB versions up to 11. After that, they give different meanings to the same numbers.
 
-use adapter_api::version::WITH_DIALECTS;
-use adapter_api::version::WITH_RDB_15;
-
 use super::{NEWEST_VERSION, types};
+use crate::command::legacy::payloads::{has_one_dialect, predates_rdb_15};
 
 /// The RDB version of Redis 8.10.
 pub const NEWEST_REDIS: u16 = 15;
@@ -29,9 +27,9 @@ impl Dialect {
     /// The dialect of an RDB version, if a cluster of that version reads it.
     pub fn of(version: u16, cluster_version: u16) -> Option<Self> {
         match version {
-            _ if cluster_version < WITH_DIALECTS => (version <= NEWEST_VERSION).then_some(Self::Redis74),
+            _ if has_one_dialect(cluster_version) => (version <= NEWEST_VERSION).then_some(Self::Redis74),
             ..NEWEST_REDIS => Some(Self::Redis),
-            NEWEST_REDIS if cluster_version >= WITH_RDB_15 => Some(Self::Redis810),
+            NEWEST_REDIS if !predates_rdb_15(cluster_version) => Some(Self::Redis810),
             VALKEY => Some(Self::Valkey),
             _ => None,
         }

@@ -1,15 +1,14 @@
 //! JSON documents as values of the module type `ReJSON-RL`.
 
 use adapter_api::error::Outcome;
-use adapter_api::version::WITH_RDB_15;
 use bytes::Bytes;
 
 use super::module::{END, ModuleType, STRING, read_json};
-use super::reader::Reader;
-use super::reader::Source;
+use super::reader::{Reader, Source};
 use super::writer::{put_length, put_string};
 use super::{BAD_FORMAT, Dialect, seal, types};
 use crate::command::json::Text;
+use crate::command::legacy;
 
 /// The name `ReJSON-RL` and encoding 3, the JSON text, which RedisJSON reads since 2.0.
 const TYPE_ID: u64 = 0x45e2_5238_df91_2c03;
@@ -42,7 +41,7 @@ pub(in super::super) fn open(body: &[u8], dialect: Dialect, cluster_version: u16
     };
     let mut reader = Reader::new(rest);
     let module = ModuleType::read(&mut reader)?;
-    if !module.is_json() || module.encoding == TREE && cluster_version < WITH_RDB_15 {
+    if !module.is_json() || module.encoding == TREE && legacy::payloads::predates_rdb_15(cluster_version) {
         return Ok(None);
     }
     let text = decode(&module, &read(&module, &mut reader)?)?;

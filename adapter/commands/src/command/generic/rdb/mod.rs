@@ -36,7 +36,6 @@ mod zipmap;
 
 use std::borrow::Cow;
 
-use adapter_api::version::WITH_RDB_12;
 use bytes::Bytes;
 
 pub use self::dialect::Dialect;
@@ -44,8 +43,6 @@ use adapter_api::error::{Outcome, Stop};
 
 /// The RDB version that Redis 7.0 writes and all later ones read.
 const WRITTEN_VERSION: u16 = 10;
-/// The RDB version of Redis 7.2, the newest that was read before cluster version 4.
-const NEWEST_VERSION_BEFORE: u16 = 11;
 /// The RDB version of Redis 7.4: the newest that was read before cluster version 5, and that of field deadlines.
 const NEWEST_VERSION: u16 = 12;
 /// Bytes of the footer.
@@ -91,13 +88,13 @@ pub mod types {
     /// Streams of Redis 7.2: with the active time of consumers.
     pub(in super::super) const STREAM_3: u8 = 21;
     /// A hash with deadlines of fields, as the release candidates of Redis 7.4 wrote it.
-    pub(in super::super) const HASH_TIMED_EARLY: u8 = 22;
+    pub(crate) const HASH_TIMED_EARLY: u8 = 22;
     /// The listpack encoding of `HASH_TIMED_EARLY`.
     pub(in super::super) const HASH_LISTPACK_TIMED_EARLY: u8 = 23;
     /// A hash with field expiry times, stored relative to the earliest one.
     pub const HASH_TIMED: u8 = 24;
     /// A listpack hash with absolute field expiry times.
-    pub(in super::super) const HASH_LISTPACK_TIMED: u8 = 25;
+    pub(crate) const HASH_LISTPACK_TIMED: u8 = 25;
     /// Valkey's hash with field deadlines. Redis uses the same number for [`HASH_TIMED_EARLY`].
     pub(in super::super) const VALKEY_HASH_TIMED: u8 = 22;
     /// Streams of Redis 8.6: with idempotent producers.
@@ -115,18 +112,6 @@ pub type Element<'a> = Cow<'a, [u8]>;
 
 fn integer(value: i64) -> Element<'static> {
     Cow::Owned(itoa::Buffer::new().format(value).as_bytes().to_vec())
-}
-
-/// The cluster version that a payload needs before it enters the log. What version 5 has added is decided when the
-/// entry is applied ([`open`]), because older logs hold such payloads together with their rejection.
-pub(in crate::command) fn version_of(payload: &[u8]) -> u16 {
-    let is_new_type = payload
-        .first()
-        .is_some_and(|kind| (types::HASH_TIMED_EARLY..=types::HASH_LISTPACK_TIMED).contains(kind));
-    let is_new_type = is_new_type || stream::is_stream(payload, Dialect::Redis74);
-    let footer = payload.split_last_chunk::<8>().and_then(|(checked, _)| checked.last_chunk::<2>());
-    let is_new_version = footer.is_some_and(|version| u16::from_le_bytes(*version) > NEWEST_VERSION_BEFORE);
-    if is_new_type || is_new_version { WITH_RDB_12 } else { 1 }
 }
 
 /// Adds the footer.

@@ -11,7 +11,6 @@ use std::collections::HashSet;
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, KeyspaceMut};
-use adapter_api::version::WITH_VECTOR_SETS;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::module::{END, ModuleType, number, put_field, put_numbers, string};
@@ -95,9 +94,9 @@ impl Decoder {
 pub(in super::super) struct Payload<'a>(&'a [u8]);
 
 impl<'a> Payload<'a> {
-    /// Returns `None` if the payload has another type, or the cluster version has no vector sets.
-    pub(in super::super) fn open(body: &'a [u8], cluster_version: u16) -> Outcome<Option<Self>> {
-        let ([types::MODULE, rest @ ..], WITH_VECTOR_SETS..) = (body, cluster_version) else {
+    /// Returns `None` if the payload has another type.
+    pub(in super::super) fn open(body: &'a [u8]) -> Outcome<Option<Self>> {
+        let [types::MODULE, rest @ ..] = body else {
             return Ok(None);
         };
         let reader = &mut Reader::new(rest);

@@ -1,7 +1,5 @@
 //! Differential tests of the generic commands against `redis-server`, which must be installed.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test's panic is its failure")]
-
 mod calls;
 mod large;
 mod payloads;

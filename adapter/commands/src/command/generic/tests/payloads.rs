@@ -7,6 +7,7 @@ use adapter_memory::MemoryKeyspace;
 use super::super::rdb::{self, Dialect, types, value};
 use super::{Pair, now_ms, run};
 use crate::command;
+use crate::command::legacy::payloads::version_of;
 use crate::command::random::SeededRng;
 
 #[test]
@@ -220,12 +221,12 @@ fn field_ttls_round_trip_in_the_redis_7_4_format() {
         let Reply::Bulk(dumped) = command::read(&ours, &[b"DUMP", b"h"], 0).unwrap() else { panic!() };
         assert_eq!(run(&mut ours, &[b"RESTORE", b"h", b"0", &dumped, b"REPLACE"]), b"+OK\r\n");
         assert_eq!(deadlines(&mut ours), expected);
-        assert_eq!((rdb::version_of(payload), rdb::version_of(&dumped)), (4, 4));
+        assert_eq!((version_of(payload), version_of(&dumped)), (4, 4));
     }
     // Without field TTLs, the payload has the plain hash type.
     run(&mut ours, &[b"HPERSIST", b"h", b"FIELDS", b"2", b"a", b"b"]);
     let Reply::Bulk(dumped) = command::read(&ours, &[b"DUMP", b"h"], 0).unwrap() else { panic!() };
-    assert_eq!((dumped[0], rdb::version_of(&dumped)), (types::HASH, 1));
+    assert_eq!((dumped[0], version_of(&dumped)), (types::HASH, 1));
 }
 
 #[test]

@@ -13,7 +13,6 @@ mod encoder;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::version::WITH_BLOOM_FILTERS;
 use bytes::Bytes;
 
 pub use self::decoder::Decoder;
@@ -37,9 +36,9 @@ pub(in crate::command) struct Payload<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Returns `None` if the payload has another type, or the cluster version has no Bloom filters.
-    pub(in crate::command) fn open(body: &'a [u8], cluster_version: u16) -> Outcome<Option<Self>> {
-        let ([types::MODULE, value @ ..], WITH_BLOOM_FILTERS..) = (body, cluster_version) else {
+    /// Returns `None` if the payload has another type.
+    pub(in crate::command) fn open(body: &'a [u8]) -> Outcome<Option<Self>> {
+        let [types::MODULE, value @ ..] = body else {
             return Ok(None);
         };
         Ok(visit(value, &mut |_| Ok(()))?.map(|chain| Self { value, chain }))
