@@ -1,14 +1,6 @@
 //! A real Redis as the reference, and a host that forwards commands to a second one.
 
-// Each test uses only some helpers, and helpers fail by panicking.
-#![allow(
-    dead_code,
-    unreachable_pub,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::print_stdout
-)]
+#![allow(unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -20,7 +12,6 @@ use bytes::Bytes;
 use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script, StateKind};
 
 mod maker;
-#[allow(unused_imports, reason = "not every test needs it")]
 pub use maker::ScriptGenerator;
 
 /// A `redis-server` process, killed on drop.
@@ -209,17 +200,9 @@ impl Pair {
         self.resp3 = true;
     }
 
-    pub fn eval_theirs(&mut self, script: &str) -> Reply {
-        let args: [&[u8]; 6] = [b"EVAL", script.as_bytes(), b"1", b"k1", b"a1", b"7"];
-        self.theirs.call(&args)
-    }
-
-    pub fn eval_ours(&mut self, script: &str) -> Reply {
-        eval(&mut self.ours, script, StateKind::Warm, &mut self.forward)
-    }
-
     pub fn compare(&mut self, script: &str) -> Option<String> {
-        let (theirs, mut ours) = (self.eval_theirs(script), self.eval_ours(script));
+        let theirs = self.theirs.call(&[b"EVAL", script.as_bytes(), b"1", b"k1", b"a1", b"7"]);
+        let mut ours = eval(&mut self.ours, script, StateKind::Warm, &mut self.forward);
         if !self.resp3 {
             ours = in_resp2(ours);
         }
@@ -247,21 +230,14 @@ fn same(theirs: &Reply, ours: &Reply) -> bool {
     format!("{theirs:?}").replace("NullArray", "Null") == format!("{ours:?}").replace("NullArray", "Null")
 }
 
-pub fn eval(ours: &mut Interpreter, script: &str, room: StateKind, host: &mut dyn Host) -> Reply {
-    let script = match Script::parse(Bytes::copy_from_slice(script.as_bytes())) {
+pub fn eval(ours: &mut Interpreter, source: &str, room: StateKind, host: &mut dyn Host) -> Reply {
+    let script = match Script::parse(Bytes::copy_from_slice(source.as_bytes())) {
         Ok(script) => script,
         Err(reply) => return reply,
     };
     match ours.eval(&script, &[b"k1"], &[b"a1", b"7"], room, host) {
         Ok(reply) | Err(Failed::Reply(reply)) => reply,
-        Err(Failed::NeedsRoom) if room == StateKind::Warm => eval_again(ours, &script, host),
-        Err(other) => Reply::Error(format!("FAILED {other:?}").into()),
-    }
-}
-
-fn eval_again(ours: &mut Interpreter, script: &Script, host: &mut dyn Host) -> Reply {
-    match ours.eval(script, &[b"k1"], &[b"a1", b"7"], StateKind::Fresh, host) {
-        Ok(reply) | Err(Failed::Reply(reply)) => reply,
+        Err(Failed::NeedsRoom) if room == StateKind::Warm => eval(ours, source, StateKind::Fresh, host),
         Err(other) => Reply::Error(format!("FAILED {other:?}").into()),
     }
 }
