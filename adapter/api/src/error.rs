@@ -117,6 +117,12 @@ impl From<StorageError> for Stop {
     }
 }
 
+impl From<Stop> for StorageError {
+    fn from(stop: Stop) -> Self {
+        storage_error(stop)
+    }
+}
+
 /// The result of keyspace operations and commands.
 pub type Outcome<T> = Result<T, Stop>;
 

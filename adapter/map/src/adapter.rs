@@ -7,7 +7,6 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use adapter_api::byte_map::{ByteMap, Changes};
-use adapter_api::error::storage_error;
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::Kind;
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
@@ -249,7 +248,7 @@ impl Adapter for MapAdapter {
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>> {
-        self.with_view(|view| view.due_keys(now_ms, limit).map_err(storage_error))
+        self.with_view(|view| Ok(view.due_keys(now_ms, limit)?))
     }
 
     async fn flush(&self) -> Result<Position> {

@@ -143,10 +143,7 @@ impl Adapter for MemoryAdapter {
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
-        self.state()
-            .keyspace
-            .due_keys(now_ms, limit)
-            .map_err(|stop| StorageError::Engine { what: "look up due keys", reason: format!("{stop:?}") })
+        Ok(self.state().keyspace.due_keys(now_ms, limit)?)
     }
 
     async fn flush(&self) -> Result<Position, StorageError> {

@@ -53,25 +53,25 @@ use crate::usage::{self, Charge, Measured};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Kind {
     /// Bytes, up to 512 MiB.
-    String,
+    String = 1,
     /// Elements by position.
-    List,
+    List = 2,
     /// Distinct members.
-    Set,
+    Set = 3,
     /// Distinct members, each with a score.
-    SortedSet,
+    SortedSet = 4,
     /// Values by field.
-    Hash,
+    Hash = 5,
     /// Entries by id, and the groups that read them.
-    Stream,
+    Stream = 6,
     /// A JSON document.
-    Json,
+    Json = 7,
     /// A vector set. Its length is the number of elements.
-    VectorSet,
+    VectorSet = 8,
     /// A Bloom filter in the layout of Redis. Its length is the number of its records.
-    RedisBloom,
+    RedisBloom = 9,
     /// The same in the layout of Valkey.
-    ValkeyBloom,
+    ValkeyBloom = 10,
 }
 
 impl Kind {
@@ -108,18 +108,7 @@ impl Kind {
 
     /// The stable code used in stored records and snapshots. Always below 128.
     pub const fn code(self) -> u8 {
-        match self {
-            Self::String => 1,
-            Self::List => 2,
-            Self::Set => 3,
-            Self::SortedSet => 4,
-            Self::Hash => 5,
-            Self::Stream => 6,
-            Self::Json => 7,
-            Self::VectorSet => 8,
-            Self::RedisBloom => 9,
-            Self::ValkeyBloom => 10,
-        }
+        self as u8
     }
 
     /// The type with this code.
