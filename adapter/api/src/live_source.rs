@@ -75,7 +75,6 @@ pub enum Relayed {
 
 /// How far one step of a copy is.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ImportProgress {
     /// What is being done, for operators.
     pub step: String,

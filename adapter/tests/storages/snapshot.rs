@@ -152,7 +152,7 @@ fn the_same_key_or_member_twice_is_malformed_to_a_loader() {
         let mut writer = SnapshotWriter::new(Vec::new(), &header()).unwrap();
         for _ in 0..3 - members.len() {
             writer.begin_key(&head(Kind::Set), b"key").unwrap();
-            members.iter().for_each(|member| writer.member(member).unwrap());
+            members.iter().for_each(|member| writer.put(Item::Member(member)).unwrap());
             writer.end_key().unwrap();
         }
         assert_malformed(&writer.finish().unwrap().0, "a duplicate");
@@ -162,11 +162,11 @@ fn the_same_key_or_member_twice_is_malformed_to_a_loader() {
 #[test]
 fn a_writer_refuses_items_that_do_not_fit_the_key() {
     let writer = || SnapshotWriter::new(Vec::new(), &header()).unwrap();
-    assert!(writer().member(b"m").is_err());
+    assert!(writer().put(Item::Member(b"m")).is_err());
     assert!(writer().end_key().is_err());
     let mut open = writer();
     open.begin_key(&head(Kind::List), b"k").unwrap();
-    assert!(open.field(b"f", b"v").is_err());
+    assert!(open.put(Item::Field(b"f", b"v")).is_err());
     assert!(open.begin_key(&head(Kind::Set), b"k").is_err());
     assert!(open.finish().is_err());
 }
@@ -323,15 +323,11 @@ fn item_lengths_beyond_their_limits_are_rejected_before_reading() {
 #[test]
 fn items_of_every_type_may_be_longer_than_an_argument() {
     /// Fails at the first block, so that the test need not compress and hash gigabytes.
-    fn failure(
-        kind: Kind,
-        key: &[u8],
-        item: impl Fn(&mut dyn ContentSink) -> Result<(), StorageError>,
-    ) -> String {
+    fn failure(kind: Kind, key: &[u8], item: Item<'_>) -> String {
         let mut room = Vec::new();
         SnapshotWriter::new(&mut room, &header()).unwrap();
         let mut writer = SnapshotWriter::new(&mut room[..], &header()).unwrap();
-        match writer.begin_key(&head(kind), key).and_then(|()| item(&mut writer)) {
+        match writer.begin_key(&head(kind), key).and_then(|()| writer.put(item)) {
             Err(StorageError::Engine { reason, .. }) => reason,
             other => panic!("{kind:?}: {other:?}"),
         }
@@ -341,14 +337,14 @@ fn items_of_every_type_may_be_longer_than_an_argument() {
     for len in [MAX_STRING as usize + 1, snapshot::MAX_ITEM, snapshot::MAX_ITEM + 1] {
         let long = &zeros[..len];
         for reason in [
-            failure(Kind::String, long, |_| Ok(())),
-            failure(Kind::List, b"", |sink| sink.element(long)),
-            failure(Kind::Set, b"", |sink| sink.member(long)),
-            failure(Kind::SortedSet, b"", |sink| sink.scored(long, 0.0)),
-            failure(Kind::Hash, b"", |sink| sink.field(long, b"")),
-            failure(Kind::Hash, b"", |sink| sink.timed_field(b"", long, 1)),
-            failure(Kind::Stream, b"", |sink| sink.record(b"e", long)),
-            failure(Kind::VectorSet, b"", |sink| sink.record(long, b"")),
+            failure(Kind::String, long, Item::EndKey),
+            failure(Kind::List, b"", Item::Element(long)),
+            failure(Kind::Set, b"", Item::Member(long)),
+            failure(Kind::SortedSet, b"", Item::Scored(long, 0.0)),
+            failure(Kind::Hash, b"", Item::Field(long, b"")),
+            failure(Kind::Hash, b"", Item::TimedField(b"", long, 1)),
+            failure(Kind::Stream, b"", Item::Record(b"e", long)),
+            failure(Kind::VectorSet, b"", Item::Record(long, b"")),
         ] {
             assert_eq!(reason.contains("too long"), len > snapshot::MAX_ITEM, "{len}: {reason}");
         }

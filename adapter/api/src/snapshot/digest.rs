@@ -7,9 +7,8 @@
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-use super::{ContentSink, DATABASE, Digest, KeyHead};
+use super::{ContentSink, DATABASE, Digest, Item, KeyHead};
 use crate::error::StorageError;
-use crate::keyspace::Order;
 
 /// What an item weighs in addition to its bytes.
 const ITEM_WEIGHT: u64 = 64;
@@ -37,25 +36,7 @@ impl DigestBuilder {
         self.weight
     }
 
-    fn unordered_item(&mut self, hash: u128, bytes: usize) {
-        self.weight += ITEM_WEIGHT + bytes as u64;
-        if self.is_ordered {
-            self.key.update(&hash.to_le_bytes());
-        } else {
-            self.unordered = self.unordered.wrapping_add(hash);
-        }
-        self.items += 1;
-    }
-}
-
-impl ContentSink for DigestBuilder {
-    fn begin_database(&mut self, database: u8) -> Result<(), StorageError> {
-        self.database = database;
-        Ok(())
-    }
-
-    fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
-        let KeyHead { kind, deadline, revision } = *head;
+    fn start_key(&mut self, KeyHead { kind, deadline, revision }: KeyHead, key: &[u8]) {
         self.key.reset();
         if self.database > 0 {
             self.key.update(&[DATABASE, self.database]);
@@ -69,61 +50,57 @@ impl ContentSink for DigestBuilder {
             self.key.update(&revision.to_le_bytes());
         }
         (self.unordered, self.is_ordered, self.items) = (0, false, 0);
-        Ok(())
     }
 
-    fn keep_order(&mut self, order: Order) -> Result<(), StorageError> {
-        self.key.update(&[order.code()]);
-        self.is_ordered = true;
-        Ok(())
-    }
-
-    fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {
-        self.key.update(piece);
-        self.weight += piece.len() as u64;
-        Ok(())
-    }
-
-    fn element(&mut self, element: &[u8]) -> Result<(), StorageError> {
-        self.key.update(&(element.len() as u64).to_le_bytes());
-        self.key.update(element);
-        self.weight += ITEM_WEIGHT + element.len() as u64;
+    fn unordered_item(&mut self, hash: u128, bytes: usize) {
+        self.weight += ITEM_WEIGHT + bytes as u64;
+        if self.is_ordered {
+            self.key.update(&hash.to_le_bytes());
+        } else {
+            self.unordered = self.unordered.wrapping_add(hash);
+        }
         self.items += 1;
-        Ok(())
     }
+}
 
-    fn member(&mut self, member: &[u8]) -> Result<(), StorageError> {
-        self.unordered_item(xxh3_128(member), member.len());
-        Ok(())
-    }
-
-    fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
-        // Adding zero turns -0.0 into 0.0.
-        self.unordered_item(pair(xxh3_128(member), (score + 0.0).to_bits().into()), member.len());
-        Ok(())
-    }
-
-    fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.unordered_item(pair(xxh3_128(field), xxh3_128(value)), field.len() + value.len());
-        Ok(())
-    }
-
-    fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError> {
-        self.unordered_item(
-            pair(pair(xxh3_128(field), xxh3_128(value)), deadline.into()),
-            field.len() + value.len(),
-        );
-        Ok(())
-    }
-
-    fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError> {
-        self.field(name, record)
-    }
-
-    fn end_key(&mut self) -> Result<(), StorageError> {
-        self.key.update(&self.unordered.to_le_bytes());
-        self.key.update(&self.items.to_le_bytes());
-        self.total = self.total.wrapping_add(self.key.digest128());
+impl ContentSink for DigestBuilder {
+    fn put(&mut self, item: Item<'_>) -> Result<(), StorageError> {
+        match item {
+            Item::Database(database) => self.database = database,
+            Item::Key { head, key } => self.start_key(head, key),
+            Item::Order(order) => {
+                self.key.update(&[order.code()]);
+                self.is_ordered = true;
+            }
+            Item::Chunk(chunk) => {
+                self.key.update(chunk);
+                self.weight += chunk.len() as u64;
+            }
+            Item::Element(element) => {
+                self.key.update(&(element.len() as u64).to_le_bytes());
+                self.key.update(element);
+                self.weight += ITEM_WEIGHT + element.len() as u64;
+                self.items += 1;
+            }
+            Item::Member(member) => self.unordered_item(xxh3_128(member), member.len()),
+            Item::Scored(member, score) => {
+                // Adding zero turns -0.0 into 0.0.
+                self.unordered_item(pair(xxh3_128(member), (score + 0.0).to_bits().into()), member.len());
+            }
+            Item::Field(name, value) | Item::Record(name, value) => {
+                self.unordered_item(pair(xxh3_128(name), xxh3_128(value)), name.len() + value.len());
+            }
+            Item::TimedField(field, value, deadline) => {
+                let hash = pair(pair(xxh3_128(field), xxh3_128(value)), deadline.into());
+                self.unordered_item(hash, field.len() + value.len());
+            }
+            Item::EndKey => {
+                self.key.update(&self.unordered.to_le_bytes());
+                self.key.update(&self.items.to_le_bytes());
+                self.total = self.total.wrapping_add(self.key.digest128());
+            }
+            Item::End(_) => {}
+        }
         Ok(())
     }
 }

@@ -48,7 +48,7 @@ pub use writer::{SnapshotWriter, with_header};
 pub use crate::position::Digest;
 
 use crate::error::StorageError;
-use crate::keyspace::{Kind, Order};
+use crate::keyspace::Kind;
 use crate::position::Applied;
 
 /// The header of a snapshot stream.
@@ -130,35 +130,27 @@ pub struct KeyHead {
 
 /// A consumer of a keyspace's content, such as a snapshot writer or a digest.
 ///
-/// Keys belong to database 0 until `begin_database` selects another. Databases may come in any order, and repeat.
+/// Keys belong to database 0 until [`Item::Database`] selects another. Databases may come in any order, and repeat.
 ///
-/// For each key, the calls are `begin_key`, those for its type, and `end_key`. List elements and string chunks come in
-/// order. Fields and members come once each, in any order unless `keep_order` was called.
+/// Each key has an [`Item::Key`], the items of its type, and an [`Item::EndKey`]. List elements and string chunks come in
+/// order, and records in the order of their names. Fields and members come once each, in any order unless they follow an
+/// [`Item::Order`].
 pub trait ContentSink {
-    /// Selects the database of the following keys.
-    fn begin_database(&mut self, database: u8) -> Result<(), StorageError>;
+    /// Takes the next item. [`Item::End`] is no content, and is ignored.
+    fn put(&mut self, item: Item<'_>) -> Result<(), StorageError>;
+
     /// Starts a key.
-    fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError>;
-    /// Declares that the current hash or set has an order other than [`Order::Hash`], in which its elements follow.
-    fn keep_order(&mut self, _order: Order) -> Result<(), StorageError> {
-        Ok(())
+    fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
+        self.put(Item::Key { head: *head, key })
     }
     /// The next chunk of a string.
-    fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError>;
-    /// The next element of a list.
-    fn element(&mut self, element: &[u8]) -> Result<(), StorageError>;
-    /// A member of a set.
-    fn member(&mut self, member: &[u8]) -> Result<(), StorageError>;
-    /// A member of a sorted set.
-    fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError>;
-    /// A field of a hash.
-    fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError>;
-    /// A field of a hash that has a deadline, Unix milliseconds.
-    fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError>;
-    /// A record of a type that has records, such as a stream. They come in the order of their names.
-    fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError>;
+    fn string_chunk(&mut self, chunk: &[u8]) -> Result<(), StorageError> {
+        self.put(Item::Chunk(chunk))
+    }
     /// Ends a key.
-    fn end_key(&mut self) -> Result<(), StorageError>;
+    fn end_key(&mut self) -> Result<(), StorageError> {
+        self.put(Item::EndKey)
+    }
 }
 
 const MAGIC: &[u8; 8] = b"KIWISNAP";

@@ -13,7 +13,7 @@ use crate::error::StorageError;
 use crate::keyspace::{Kind, Order};
 use crate::position::{Applied, Position};
 
-/// An item of a snapshot stream. The variants mirror the methods of [`ContentSink`].
+/// An item of a snapshot stream, or of the content for a [`ContentSink`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Item<'a> {
     /// Selects the database of the following keys.
@@ -109,7 +109,7 @@ impl<R: Read> SnapshotReader<R> {
         }
         if tag == DATABASE {
             let [database] = self.blocks.array()?;
-            self.digest.begin_database(database)?;
+            self.digest.put(Item::Database(database))?;
             return Ok(Item::Database(database));
         }
         let kind = Kind::from_code(tag).ok_or_else(|| malformed(format!("unknown type {tag}")))?;
@@ -153,44 +153,29 @@ impl<R: Read> SnapshotReader<R> {
         self.items += 1;
         self.open = Some(Open { items: open.items + 1, ..open });
         take_bytes(&mut self.blocks, MAX_ITEM, &mut self.first)?;
-        match open.kind {
-            Kind::List => {
-                self.digest.element(&self.first)?;
-                Ok(Item::Element(&self.first))
-            }
-            Kind::Set => {
-                self.digest.member(&self.first)?;
-                Ok(Item::Member(&self.first))
-            }
-            Kind::SortedSet => {
-                let score = f64::from_bits(u64::from_le_bytes(self.blocks.array()?));
-                if score.is_nan() {
-                    return Err(malformed("a score that is not a number"));
-                }
-                self.digest.scored(&self.first, score)?;
-                Ok(Item::Scored(&self.first, score))
-            }
-            Kind::Hash => {
-                take_bytes(&mut self.blocks, MAX_ITEM, &mut self.second)?;
-                if is_timed {
-                    let deadline = u64::from_le_bytes(self.blocks.array()?);
-                    // The clock is 0 during a load, so such a field would already be expired.
-                    if deadline == 0 {
-                        return Err(malformed("a field with an expiry time of 0"));
-                    }
-                    self.digest.timed_field(&self.first, &self.second, deadline)?;
-                    return Ok(Item::TimedField(&self.first, &self.second, deadline));
-                }
-                self.digest.field(&self.first, &self.second)?;
-                Ok(Item::Field(&self.first, &self.second))
-            }
-            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
-                take_bytes(&mut self.blocks, MAX_ITEM, &mut self.second)?;
-                self.digest.record(&self.first, &self.second)?;
-                Ok(Item::Record(&self.first, &self.second))
-            }
-            Kind::String => Err(malformed("an item of a string")),
+        if open.kind == Kind::Hash || open.kind.has_records() {
+            take_bytes(&mut self.blocks, MAX_ITEM, &mut self.second)?;
         }
+        let item = match open.kind {
+            Kind::List => Item::Element(&self.first),
+            Kind::Set => Item::Member(&self.first),
+            Kind::SortedSet => match f64::from_bits(u64::from_le_bytes(self.blocks.array()?)) {
+                score if score.is_nan() => return Err(malformed("a score that is not a number")),
+                score => Item::Scored(&self.first, score),
+            },
+            Kind::Hash if is_timed => match u64::from_le_bytes(self.blocks.array()?) {
+                // The clock is 0 during a load, so such a field would already be expired.
+                0 => return Err(malformed("a field with an expiry time of 0")),
+                deadline => Item::TimedField(&self.first, &self.second, deadline),
+            },
+            Kind::Hash => Item::Field(&self.first, &self.second),
+            Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
+                Item::Record(&self.first, &self.second)
+            }
+            Kind::String => return Err(malformed("an item of a string")),
+        };
+        self.digest.put(item)?;
+        Ok(item)
     }
 
     fn read_order(&mut self) -> Result<Item<'_>, StorageError> {
@@ -198,7 +183,7 @@ impl<R: Read> SnapshotReader<R> {
         let is_known = |order: &Order| *order != Order::Hash && self.header.version >= Version::WithOrder;
         let order = Order::from_code(code).filter(is_known);
         let order = order.ok_or_else(|| malformed(format!("unknown order {code}")))?;
-        self.digest.keep_order(order)?;
+        self.digest.put(Item::Order(order))?;
         Ok(Item::Order(order))
     }
 

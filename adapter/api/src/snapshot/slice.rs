@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::transfer::{check_clock, step, storage, walk_key};
-use super::{ContentSink, DigestBuilder};
+use super::transfer::{check_clock, step, walk_key};
+use super::{ContentSink, DigestBuilder, Item};
 use crate::error::StorageError;
 use crate::keyspace::{Flow, Keyspace, Point};
 
@@ -53,7 +53,7 @@ impl Slice {
         let (mut slice, mut builder) = (Self::default(), DigestBuilder::default());
         for database in from.database..=u8::MAX {
             keyspace.select(database);
-            builder.begin_database(database)?;
+            builder.put(Item::Database(database))?;
             let (first, mut failed) = (if database == from.database { from.point } else { 0 }, Ok(()));
             let visited = keyspace.visit_keys(Point(first), &mut |Point(point), key, meta| {
                 let at = SliceStart { database, point };
@@ -72,7 +72,8 @@ impl Slice {
                 });
                 step(&mut failed, walked)
             });
-            visited.map_err(storage).and(failed)?;
+            visited?;
+            failed?;
             if slice.next.is_some() {
                 break;
             }

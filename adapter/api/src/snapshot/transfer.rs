@@ -5,7 +5,6 @@
 //! would silently drop data.
 
 use std::io::Read;
-use std::ops::ControlFlow;
 
 use super::{ContentSink, Digest, DigestBuilder, Item, KeyHead, SnapshotReader, Trailer, malformed};
 use crate::error::{Outcome, Stop, StorageError};
@@ -23,12 +22,12 @@ pub fn walk(keyspace: &dyn Keyspace, sink: &mut dyn ContentSink) -> Result<(), S
     let (mut failed, mut current) = (Ok(()), 0);
     let visited = keyspace.visit_content(&mut |database, key, meta| {
         keyspace.select(database);
-        let begun = if database == current { Ok(()) } else { sink.begin_database(database) };
+        let begun = if database == current { Ok(()) } else { sink.put(Item::Database(database)) };
         current = database;
         step(&mut failed, begun.and_then(|()| walk_key(keyspace, key, meta, sink)))
     });
     keyspace.select(selected);
-    visited.map_err(storage)?;
+    visited?;
     failed
 }
 
@@ -71,7 +70,7 @@ fn walk_string(
 ) -> Result<u64, StorageError> {
     let mut at = 0;
     while at < len {
-        let piece = keyspace.string_range(key, at, CHUNK_BYTES).map_err(storage)?;
+        let piece = keyspace.string_range(key, at, CHUNK_BYTES)?;
         if piece.is_empty() {
             break;
         }
@@ -88,13 +87,9 @@ fn walk_collection(
     kind: Kind,
     sink: &mut dyn ContentSink,
 ) -> Result<u64, StorageError> {
-    let order = if matches!(kind, Kind::Hash | Kind::Set) {
-        keyspace.order(key).map_err(storage)?
-    } else {
-        Order::Hash
-    };
+    let order = if matches!(kind, Kind::Hash | Kind::Set) { keyspace.order(key)? } else { Order::Hash };
     if order != Order::Hash {
-        sink.keep_order(order)?;
+        sink.put(Item::Order(order))?;
     }
     let (mut count, mut failed) = (0, Ok(()));
     let mut note = |result| {
@@ -104,44 +99,38 @@ fn walk_collection(
     match kind {
         Kind::Hash => keyspace.hash_visit_all(key, &mut |field, value, meta| {
             note(match meta.deadline {
-                None => sink.field(field, value),
-                Some(deadline) => sink.timed_field(field, value, deadline),
+                None => sink.put(Item::Field(field, value)),
+                Some(deadline) => sink.put(Item::TimedField(field, value, deadline)),
             })
         }),
-        Kind::Set => keyspace.set_visit_all(key, &mut |member| note(sink.member(member))),
+        Kind::Set => keyspace.set_visit_all(key, &mut |member| note(sink.put(Item::Member(member)))),
         Kind::SortedSet => {
             // By score, so that loading fills one page after the other.
-            let mut visit = |member: &[u8], score| note(sink.scored(member, score));
+            let mut visit = |member: &[u8], score| note(sink.put(Item::Scored(member, score)));
             keyspace.zset_visit_by_score(key, ScoreStart::Edge, Direction::Forward, &mut visit)
         }
-        Kind::List => {
-            keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| note(sink.element(element)))
-        }
+        Kind::List => keyspace
+            .list_visit(key, 0, Direction::Forward, &mut |_, element| note(sink.put(Item::Element(element)))),
         Kind::Stream | Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => {
             let mut entries = 0;
             let mut visit = |name: &[u8], record: &[u8]| {
                 entries += u64::from(is_stream_entry(name));
-                note(sink.record(name, record))
+                note(sink.put(Item::Record(name, record)))
             };
             let visited = keyspace.stream_visit(key, &[], STREAM_END, Direction::Forward, &mut visit);
             count = entries;
             visited
         }
         Kind::String => Ok(()),
-    }
-    .map_err(storage)?;
+    }?;
     failed.map(|()| count)
 }
 
 /// Stops an iteration at the first error and stores it in `failed`.
 pub(super) fn step(failed: &mut Result<(), StorageError>, result: Result<(), StorageError>) -> Flow {
-    match result {
-        Ok(()) => ControlFlow::Continue(()),
-        Err(error) => {
-            *failed = Err(error);
-            ControlFlow::Break(())
-        }
-    }
+    let Err(error) = result else { return Flow::Continue(()) };
+    *failed = Err(error);
+    Flow::Break(())
 }
 
 /// Loads a snapshot into an empty keyspace whose clock is 0. An error leaves partial content, so load into a spare
@@ -165,7 +154,7 @@ pub fn load_into(
                 load.keyspace.select(0);
                 return Ok(trailer);
             }
-            item => load.put(item).map_err(storage)?,
+            item => load.put(item)?,
         }
     }
 }
@@ -268,16 +257,5 @@ pub(super) fn check_clock(keyspace: &(impl Keyspace + ?Sized)) -> Result<(), Sto
             what: "transfer content",
             reason: format!("the clock is at {now_ms} instead of 0, so expired keys would be lost"),
         }),
-    }
-}
-
-pub(super) fn storage(stop: Stop) -> StorageError {
-    match stop {
-        Stop::Storage(error) => error,
-        Stop::Error(reason) => StorageError::Engine { what: "transfer content", reason: reason.into_owned() },
-        Stop::Pending => StorageError::Engine {
-            what: "transfer content",
-            reason: "a value has not been fetched".to_owned(),
-        },
     }
 }

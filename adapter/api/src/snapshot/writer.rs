@@ -5,11 +5,11 @@ use std::io::{Cursor, Read, Write};
 use super::block::BlockWriter;
 use super::reader::read_header;
 use super::{
-    CHUNK_BYTES, ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER,
-    ORDER, TIMED_ITEM, Version,
+    CHUNK_BYTES, ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, Item, KeyHead, MAGIC,
+    MAX_HEADER, ORDER, TIMED_ITEM, Version,
 };
 use crate::error::StorageError;
-use crate::keyspace::{Kind, Order};
+use crate::keyspace::Kind;
 
 /// Writes a snapshot stream: the header at once, then the keys given to it as a [`ContentSink`], then, with
 /// [`SnapshotWriter::finish`], the trailer. A stream that is not finished is refused by every reader.
@@ -55,113 +55,61 @@ impl<W: Write> SnapshotWriter<W> {
         self.blocks.put(bytes)
     }
 
-    /// Starts an item of a collection of this type.
-    fn item(&mut self, kind: Kind) -> Result<(), StorageError> {
-        self.marked_item(kind, ITEM)
+    fn write_key(&mut self, head: KeyHead, key: &[u8]) -> Result<(), StorageError> {
+        self.open = Some(head.kind);
+        self.keys += 1;
+        self.blocks.put(&[head.kind.code(), u8::from(head.deadline.is_some())])?;
+        self.blocks.put(&head.deadline.unwrap_or_default().to_le_bytes())?;
+        if self.version >= Version::WithRevisions {
+            self.blocks.put(&head.revision.to_le_bytes())?;
+        }
+        self.bytes(key)
     }
 
-    fn marked_item(&mut self, kind: Kind, mark: u8) -> Result<(), StorageError> {
-        if self.open != Some(kind) {
-            return Err(misuse());
-        }
+    /// Writes an item of a collection: its tag, its byte strings, and its score or deadline.
+    fn write_item(&mut self, tag: u8, strings: &[&[u8]], number: Option<u64>) -> Result<(), StorageError> {
         self.items += 1;
-        self.blocks.put(&[mark])
+        self.blocks.put(&[tag])?;
+        strings.iter().try_for_each(|bytes| self.bytes(bytes))?;
+        number.map_or(Ok(()), |number| self.blocks.put(&number.to_le_bytes()))
     }
 }
 
 impl<W: Write> ContentSink for SnapshotWriter<W> {
-    fn begin_database(&mut self, database: u8) -> Result<(), StorageError> {
-        if self.open.is_some() || self.version < Version::WithRevisions {
-            return Err(misuse());
-        }
-        self.blocks.put(&[DATABASE, database])?;
-        self.digest.begin_database(database)
-    }
-
-    fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
-        let KeyHead { kind, deadline, revision } = *head;
-        if self.open.replace(kind).is_some() || (revision > 0 && self.version < Version::WithRevisions) {
-            return Err(misuse());
-        }
-        self.keys += 1;
-        self.blocks.put(&[kind.code(), u8::from(deadline.is_some())])?;
-        self.blocks.put(&deadline.unwrap_or_default().to_le_bytes())?;
-        if self.version >= Version::WithRevisions {
-            self.blocks.put(&revision.to_le_bytes())?;
-        }
-        self.bytes(key)?;
-        self.digest.begin_key(head, key)
-    }
-
-    fn keep_order(&mut self, order: Order) -> Result<(), StorageError> {
-        if !matches!(self.open, Some(Kind::Hash | Kind::Set)) || self.version < Version::WithOrder {
-            return Err(misuse());
-        }
-        self.blocks.put(&[ORDER, order.code()])?;
-        self.digest.keep_order(order)
-    }
-
-    fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {
-        if self.open != Some(Kind::String) {
-            return Err(misuse());
-        }
-        for piece in piece.chunks(CHUNK_BYTES) {
-            self.bytes(piece)?;
-        }
-        self.digest.string_chunk(piece)
-    }
-
-    fn element(&mut self, element: &[u8]) -> Result<(), StorageError> {
-        self.item(Kind::List)?;
-        self.bytes(element)?;
-        self.digest.element(element)
-    }
-
-    fn member(&mut self, member: &[u8]) -> Result<(), StorageError> {
-        self.item(Kind::Set)?;
-        self.bytes(member)?;
-        self.digest.member(member)
-    }
-
-    fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
-        self.item(Kind::SortedSet)?;
-        self.bytes(member)?;
-        self.blocks.put(&score.to_bits().to_le_bytes())?;
-        self.digest.scored(member, score)
-    }
-
-    fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.item(Kind::Hash)?;
-        self.bytes(field)?;
-        self.bytes(value)?;
-        self.digest.field(field, value)
-    }
-
-    fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError> {
-        if self.version < Version::WithRevisions {
-            return Err(misuse());
-        }
-        self.marked_item(Kind::Hash, TIMED_ITEM)?;
-        self.bytes(field)?;
-        self.bytes(value)?;
-        self.blocks.put(&deadline.to_le_bytes())?;
-        self.digest.timed_field(field, value, deadline)
-    }
-
-    fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError> {
-        self.item(self.open.filter(|kind| kind.has_records()).ok_or_else(misuse)?)?;
-        self.bytes(name)?;
-        self.bytes(record)?;
-        self.digest.record(name, record)
-    }
-
-    fn end_key(&mut self) -> Result<(), StorageError> {
-        match self.open.take() {
-            Some(Kind::String) => self.blocks.put(&0_u32.to_le_bytes())?,
-            Some(_) => self.blocks.put(&[0])?,
-            None => return Err(misuse()),
-        }
-        self.digest.end_key()
+    fn put(&mut self, item: Item<'_>) -> Result<(), StorageError> {
+        let has_revisions = self.version >= Version::WithRevisions;
+        match (item, self.open) {
+            (Item::Database(database), None) if has_revisions => self.blocks.put(&[DATABASE, database]),
+            (Item::Key { head, key }, None) if has_revisions || head.revision == 0 => {
+                self.write_key(head, key)
+            }
+            (Item::Order(order), Some(Kind::Hash | Kind::Set)) if self.version >= Version::WithOrder => {
+                self.blocks.put(&[ORDER, order.code()])
+            }
+            (Item::Chunk(chunk), Some(Kind::String)) => {
+                chunk.chunks(CHUNK_BYTES).try_for_each(|chunk| self.bytes(chunk))
+            }
+            (Item::Element(bytes), Some(Kind::List)) | (Item::Member(bytes), Some(Kind::Set)) => {
+                self.write_item(ITEM, &[bytes], None)
+            }
+            (Item::Scored(member, score), Some(Kind::SortedSet)) => {
+                self.write_item(ITEM, &[member], Some(score.to_bits()))
+            }
+            (Item::Field(field, value), Some(Kind::Hash)) => self.write_item(ITEM, &[field, value], None),
+            (Item::TimedField(field, value, deadline), Some(Kind::Hash)) if has_revisions => {
+                self.write_item(TIMED_ITEM, &[field, value], Some(deadline))
+            }
+            (Item::Record(name, record), Some(kind)) if kind.has_records() => {
+                self.write_item(ITEM, &[name, record], None)
+            }
+            (Item::EndKey, Some(kind)) => {
+                self.open = None;
+                if kind == Kind::String { self.bytes(b"") } else { self.blocks.put(&[0]) }
+            }
+            (Item::End(_), _) => Ok(()),
+            _ => Err(misuse()),
+        }?;
+        self.digest.put(item)
     }
 }
 

@@ -5,7 +5,6 @@ mod install;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
@@ -13,7 +12,7 @@ use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 use adapter_api::slow_reads::{self, Attempt};
-use adapter_api::snapshot::{Digest, DigestBuilder};
+use adapter_api::snapshot::Digest;
 use adapter_api::{
     Adapter, Applied, EngineStats, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
     Speculating, blocking, failpoint,
@@ -34,7 +33,7 @@ use crate::embedded::cold::retry::Misses;
 use crate::embedded::data_dir::{DataDir, Generation};
 use crate::embedded::db::locks;
 use crate::embedded::db::store::{Log, Setup, Store};
-use crate::embedded::error::{OpenError, storage, unless_disk_full};
+use crate::embedded::error::{OpenError, unless_disk_full};
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::dirty_log::DirtySet;
@@ -44,13 +43,13 @@ use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, complete, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
-use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, begin_scan, scan_content};
+use crate::embedded::snapshot::{Remote, StoreSnapshot};
 use crate::embedded::speculation::{self, Speculator};
-use crate::embedded::sweep::{SweepStatus, Sweeper, sweep_some};
+use crate::embedded::sweep::Sweeper;
 use crate::embedded::upkeep::{Host, Upkeep};
 use crate::embedded::writer::Writer;
 use crate::legacy::recount::Recounter;
-use crate::planner::{Part, likely_key};
+use crate::planner::Part;
 
 /// Larger runs, by commands or by bytes, move off the async worker thread.
 const SMALL_RUN_COMMANDS: u64 = 2048;
@@ -70,20 +69,6 @@ pub struct EmbeddedAdapter {
     writer: Arc<Mutex<Writer>>,
     waiting: Waiting,
     listeners: Listeners,
-}
-
-/// The store and its writer, for the upkeep thread.
-struct Shared(Arc<ArcSwap<Store>>, Arc<Mutex<Writer>>);
-
-impl Host for Shared {
-    fn store(&self) -> Arc<Store> {
-        self.0.load_full()
-    }
-
-    fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _writer = self.1.lock();
-        work()
-    }
 }
 
 impl EmbeddedAdapter {
@@ -109,8 +94,8 @@ impl EmbeddedAdapter {
         let writer = Mutex::new(Writer::new(data_dir, number));
         let (store, writer) = (Arc::new(ArcSwap::new(store.share())), Arc::new(writer));
         let (sweeper, reclaimer) = (Sweeper::default(), Arc::<Reclaimer>::default());
-        let upkeep = Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer)), Arc::clone(&reclaimer))
-            .map_err(OpenError::io(dir))?;
+        let host = Host { store: Arc::clone(&store), writer: Arc::clone(&writer) };
+        let upkeep = Upkeep::start(host, Arc::clone(&reclaimer)).map_err(OpenError::io(dir))?;
         upkeep.serve(&store.load());
         reclaimer.note_live(store.load().state().live_bytes);
         let adapter = Self {
@@ -154,7 +139,7 @@ impl EmbeddedAdapter {
                 let start = batch.raw().as_ptr().addr();
                 txn.source.speculated = results.map(|(place, result)| (start + place, result)).collect();
             }
-            store.fetch_ahead(batch, likely_key)?;
+            store.fetch_ahead(batch)?;
             let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
             let answered = command::apply_batch(&mut txn, batch, keep_looking);
             let answered = answered.inspect_err(|_| writer.abandon(&store, txn.source.state.next_version))?;
@@ -183,7 +168,7 @@ impl EmbeddedAdapter {
         failpoint::reached("apply-committed");
         self.reclaimer.note_live(live_bytes);
         if has_dropped {
-            self.start_sweeping();
+            self.sweeper.start(self.host());
         }
         if is_over {
             writer.staging.keep(&store, &left)?;
@@ -203,56 +188,17 @@ impl EmbeddedAdapter {
 
     fn resume_sweeping(&self) {
         if !self.store.load().state().databases.dropped().is_empty() {
-            self.start_sweeping();
+            self.sweeper.start(self.host());
         }
     }
 
-    /// Starts deleting the keys of flushed databases in the background. The caller must exclude concurrent runs.
-    fn start_sweeping(&self) {
-        let (store, writer) = (Arc::clone(&self.store), Arc::clone(&self.writer));
-        self.sweeper.start(move |progress, is_running| {
-            let _writer = writer.lock();
-            let turn = sweep_some(&store.load_full(), progress)?;
-            if turn == SweepStatus::Last {
-                // Cleared under the writer lock, before another run can flush a database.
-                is_running.store(false, Ordering::Release);
-            }
-            Ok(turn)
-        });
+    fn host(&self) -> Host {
+        Host { store: Arc::clone(&self.store), writer: Arc::clone(&self.writer) }
     }
 
-    /// Stages the part of a long argument that has arrived so far.
-    pub(crate) fn stage_argument(&self, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
-        self.lock_writer().staging_of(arrived.upload).add(&self.store.load_full(), arrived)
-    }
-
-    /// Deletes the staged data of an abandoned upload.
-    pub(crate) fn drop_staging(&self) -> Result<(), StorageError> {
-        self.lock_writer().drop_staging(&self.store.load_full())
-    }
-
-    fn apply_run(&self, run: &Run) -> Result<Vec<Vec<Reply>>, StorageError> {
-        let replies = self.apply_with(run, None)?;
-        replies.ok_or_else(|| StorageError::Corrupt("a value is not in the store".to_owned()))
-    }
-
-    /// Takes a snapshot of the current content. `remote` is constructed on the thread that scans it.
-    pub(crate) fn take_snapshot(
-        &self,
-        remote: Option<MakeRemoteValues>,
-    ) -> Result<StoreSnapshot, StorageError> {
-        let _writer = self.lock_writer();
-        StoreSnapshot::new(self.store.load_full(), remote)
-    }
-
-    /// The digest of the current content.
-    pub(crate) fn digest_with(
-        &self,
-        remote: Option<&dyn RemoteValues>,
-    ) -> Result<(Position, Digest), StorageError> {
-        let (snapshot, mut digest) = (begin_scan(self.store.load_full(), remote)?, DigestBuilder::default());
-        scan_content(&View::for_walk(&snapshot).with(remote), remote, &mut digest)?;
-        Ok((snapshot.state().applied.position.clone(), digest.digest()))
+    /// Takes a snapshot of the current content, between runs.
+    pub(crate) fn take_snapshot(&self, remote: Remote) -> Result<StoreSnapshot, StorageError> {
+        self.between_runs(|| StoreSnapshot::new(self.store(), remote))
     }
 
     /// Confirms a flush batch of the current generation, except for `remaining`, and evicts the flushed values that
@@ -319,6 +265,11 @@ impl Drop for EmbeddedAdapter {
     }
 }
 
+/// The error for a pointer in a store that has no remote values.
+fn missing_value() -> StorageError {
+    StorageError::Corrupt("a value is not in the store".to_owned())
+}
+
 /// Runs `work` inline for a short run, which is cheaper than moving off the async worker thread.
 pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
     let commands = run.batches.iter().map(|batch| u64::from(batch.count())).sum::<u64>();
@@ -337,7 +288,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
-        applying(&run, || self.apply_run(&run))
+        applying(&run, || self.apply_with(&run, None))?.ok_or_else(missing_value)
     }
 
     fn listeners(&self) -> &Listeners {
@@ -345,7 +296,8 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn stage(&self, arrived: LongArgument<'_>) -> Result<(), StorageError> {
-        unless_disk_full(blocking(|| self.stage_argument(&arrived)))
+        let stage = || self.lock_writer().staging_of(arrived.upload).add(&self.store(), &arrived);
+        unless_disk_full(blocking(stage))
     }
 
     fn is_long(&self, commands: &CommandBuffer) -> bool {
@@ -365,7 +317,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn unstage(&self) -> Result<(), StorageError> {
-        blocking(|| self.drop_staging())
+        blocking(|| self.lock_writer().drop_staging(&self.store()))
     }
 
     fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
@@ -377,10 +329,8 @@ impl Adapter for EmbeddedAdapter {
         let read = |misses: &Misses, attempt: &mut Attempt| {
             run_read(&self.store.load(), database, &borrow_args(&args), now_ms, None, misses, attempt)
         };
-        complete(&self.store, &[(database, &args)], read).await.unwrap_or_else(|| {
-            let stop = Stop::Storage(StorageError::Corrupt("a value is not in the store".to_owned()));
-            Reply::from(stop).into()
-        })
+        let outcome = complete(&self.store, &[(database, &args)], read).await;
+        outcome.unwrap_or_else(|| Reply::from(Stop::Storage(missing_value())).into())
     }
 
     fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
@@ -409,7 +359,7 @@ impl Adapter for EmbeddedAdapter {
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
         let store = self.store.load_full();
-        let due = blocking(|| storage(View::pinned(&store, now_ms, |view| view.due_keys(now_ms, limit))))?;
+        let due = blocking(|| View::pinned(&store, now_ms, |view| view.due_keys(now_ms, limit)))?;
         if store.disk.is_slow() {
             // Loaded now, their removal does not hold up other writes on this node.
             let mut hints = Hints::default();
@@ -458,7 +408,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn digest(&self) -> Result<(Position, Digest), StorageError> {
-        blocking(|| self.digest_with(None))
+        blocking(|| StoreSnapshot::new(self.store(), None)?.digest())
     }
 
     fn data_bytes(&self) -> u64 {
@@ -466,7 +416,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     fn live_bytes(&self) -> Option<u64> {
-        self.recounter.live_bytes(Shared(Arc::clone(&self.store), Arc::clone(&self.writer)))
+        self.recounter.live_bytes(self.host())
     }
 
     fn reclaim(&self) {

@@ -11,17 +11,15 @@ use std::sync::Arc;
 
 use adapter_api::disk::checkpoint_files;
 use adapter_api::error::StorageError;
-use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
+use adapter_api::snapshot::{Digest, Origin};
 use adapter_api::{Applied, Snapshot, durable_file};
 use conf::Storage;
 use nix::sys::resource::{Resource, getrlimit};
 use rocksdb::checkpoint::Checkpoint;
 
-use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::{Access, Log, Setup, Store};
 use crate::embedded::error::OpenError;
-use crate::embedded::keyspace::view::View;
-use crate::embedded::snapshot::scan_content;
+use crate::embedded::snapshot::StoreSnapshot;
 
 /// Nodes with the same format exchange the files of checkpoints.
 pub(super) const FORMAT: &str = "embedded-4";
@@ -126,11 +124,7 @@ impl Snapshot for OpenCheckpoint {
     }
 
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {
-        let mut writer = SnapshotWriter::new(out, &origin.header(self.applied.clone()))?;
-        scan_content(&View::for_walk(&SharedSnapshot::take(self.store)?), None, &mut writer)?;
-        let (out, digest) = writer.finish()?;
-        out.flush().map_err(StorageError::engine("write a snapshot"))?;
-        Ok(digest)
+        Box::new(StoreSnapshot::new(self.store, None)?).write(origin, out)
     }
 }
 

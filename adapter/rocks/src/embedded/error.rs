@@ -1,8 +1,7 @@
 //! Errors of the embedded storage.
 
 pub(crate) use adapter_api::OpenError;
-pub(crate) use adapter_api::error::storage_error;
-use adapter_api::error::{Outcome, StorageError};
+use adapter_api::error::StorageError;
 
 /// The error for stored bytes that do not decode.
 pub(crate) fn damaged(what: &str) -> adapter_api::Stop {
@@ -15,9 +14,4 @@ pub(crate) fn unless_disk_full<T: Default>(result: Result<T, StorageError>) -> R
         Err(StorageError::DiskFull(_)) => Ok(T::default()),
         other => other,
     }
-}
-
-/// [`storage_error`] for results.
-pub(crate) fn storage<T>(outcome: Outcome<T>) -> Result<T, StorageError> {
-    outcome.map_err(storage_error)
 }

@@ -2,11 +2,12 @@
 //! moved to Kiwi, and on request.
 //! RocksDB's own compactions wait for further writes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter_api::disk::is_short;
+use parking_lot::Mutex;
 
 use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
@@ -57,12 +58,12 @@ struct LastCompaction {
 
 impl Reclaimer {
     pub(crate) fn count_evicted(&self, bytes: u64) {
-        lock(&self.last).evicted += bytes;
+        self.last.lock().evicted += bytes;
     }
 
     /// Whether evicted values may take half of a store of this size.
     pub(crate) fn has_much_evicted(&self, stored: impl FnOnce() -> u64) -> bool {
-        let evicted = lock(&self.last).evicted;
+        let evicted = self.last.lock().evicted;
         evicted >= MIN_EVICTED && evicted >= stored() / 2
     }
 
@@ -75,13 +76,13 @@ impl Reclaimer {
     pub(crate) fn start_after_deletions(&self, store: Arc<Store>) {
         if self.has_shrunk(store.state().live_bytes, Instant::now()) {
             // The keys of a flushed database are deleted without a log entry.
-            lock(&self.last).index = None;
+            self.last.lock().index = None;
             self.start(store);
         }
     }
 
     fn has_shrunk(&self, live: u64, now: Instant) -> bool {
-        let (peak, mut last) = (self.peak.load(Ordering::Relaxed), lock(&self.last));
+        let (peak, mut last) = (self.peak.load(Ordering::Relaxed), self.last.lock());
         let is_small = peak.saturating_sub(live) >= MIN_DELETED.max(peak / DELETED_DIVISOR);
         last.shrunk_at = last.shrunk_at.or(Some(now)).filter(|_| is_small);
         last.shrunk_at.is_some_and(|since| now - since >= adapter_api::failpoint::long_timer(DELETED_FOR))
@@ -92,7 +93,7 @@ impl Reclaimer {
         self.idle().await;
         let before = self.completed();
         {
-            let mut last = lock(&self.last);
+            let mut last = self.last.lock();
             (last.index, last.rests_until) = (None, None);
         }
         store.archive.needs_compaction.store(true, Ordering::Relaxed);
@@ -104,7 +105,7 @@ impl Reclaimer {
     }
 
     async fn idle(&self) {
-        while lock(&self.last).is_running {
+        while self.last.lock().is_running {
             tokio::time::sleep(REQUEST_POLL).await;
         }
     }
@@ -119,7 +120,7 @@ impl Reclaimer {
     pub(crate) fn start(&self, store: Arc<Store>) {
         let index = store.state().applied.position.index;
         {
-            let mut last = lock(&self.last);
+            let mut last = self.last.lock();
             let rests = last.rests_until.is_some_and(|until| Instant::now() < until);
             if last.is_running || rests || last.index == Some(index) && last.evicted == 0 {
                 return;
@@ -144,14 +145,14 @@ impl Reclaimer {
             } else if is_short(store.free_bytes(), store.compaction_bytes()) {
                 pause = Duration::ZERO;
             }
-            let mut last = lock(&last);
+            let mut last = last.lock();
             completed.fetch_add(compacted.is_ok().into(), Ordering::Relaxed);
             last.index = compacted.is_ok().then_some(index);
             (last.is_running, last.rests_until) = (false, Instant::now().checked_add(pause));
         };
         if let Err(error) = self.thread.run("reclaim", work) {
             tracing::warn!(%error, "cannot start the thread that reclaims disk space");
-            *lock(&self.last) = LastCompaction::default();
+            *self.last.lock() = LastCompaction::default();
         }
     }
 }
@@ -168,10 +169,6 @@ fn wait_for_release(store: &Store, before: u64, is_stopping: &AtomicBool) -> Dur
         std::thread::sleep(RELEASE_POLL);
     }
     began.elapsed()
-}
-
-fn lock(last: &Mutex<LastCompaction>) -> MutexGuard<'_, LastCompaction> {
-    last.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

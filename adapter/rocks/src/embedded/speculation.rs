@@ -5,9 +5,8 @@
 //! usual. So speculation changes no reply and no content, and each node does it on its own.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::sync::{Arc, mpsc};
 
 use adapter_api::Speculating;
 use adapter_api::batch::{CommandBuffer, Commands, WholeUpload};
@@ -21,6 +20,7 @@ use adapter_commands::command::long;
 use adapter_commands::command::meter::disk;
 use tokio::sync::oneshot;
 
+use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
 use crate::embedded::db::write_set::WriteSet;
 use crate::embedded::keyspace::txn::Txn;
@@ -46,8 +46,8 @@ struct Job {
 
 /// The speculation thread of one upload. Dropping this cancels the work and joins the thread.
 pub(super) struct Speculator {
-    thread: Option<JoinHandle<Vec<(usize, Speculated)>>>,
-    is_cancelled: Arc<AtomicBool>,
+    results: mpsc::Receiver<Vec<(usize, Speculated)>>,
+    _thread: Background,
 }
 
 /// Visits the long commands, with their databases and limits.
@@ -102,39 +102,27 @@ impl Speculator {
         for job in &mut jobs {
             job.versions = staging.reserve(&store, upload.upload, VERSIONS)?;
         }
-        let (is_cancelled, version) = (Arc::new(AtomicBool::new(false)), upload.version);
-        let (cancelled, (running, ended)) = (Arc::clone(&is_cancelled), oneshot::channel::<()>());
-        let written = store.track_writes();
-        let work = move || {
+        let ((sender, results), (running, ended)) = (mpsc::channel(), oneshot::channel::<()>());
+        let (written, version) = (store.track_writes(), upload.version);
+        let work = move |is_cancelled: &AtomicBool| {
             let _running = running;
-            let results =
-                jobs.iter().filter_map(|job| match execute(&store, job, version, &written, &cancelled) {
-                    Ok(result) => Some((job.place, result)),
-                    Err(reason) => {
-                        tracing::debug!(?reason, "a long command will be executed in log order");
-                        None
-                    }
+            let results = jobs.iter().filter_map(|job| {
+                let result = execute(&store, job, version, &written, is_cancelled).inspect_err(|reason| {
+                    tracing::debug!(?reason, "a long command will be executed in log order")
                 });
-            results.collect()
+                Some((job.place, result.ok()?))
+            });
+            // The upload may have been abandoned.
+            let _ = sender.send(results.collect());
         };
-        let thread = thread::Builder::new().name("speculation".to_owned()).spawn(work);
-        let thread = Some(thread.map_err(StorageError::engine("start a thread"))?);
-        Ok(Some((Self { thread, is_cancelled }, Box::pin(async move { drop(ended.await) }))))
+        let thread = Background::default();
+        thread.run("speculation", work).map_err(StorageError::engine("start a thread"))?;
+        Ok(Some((Self { results, _thread: thread }, Box::pin(async move { drop(ended.await) }))))
     }
 
     /// Waits for the results. Each comes with the offset of its command's name in the batch.
-    pub(super) fn finish(mut self) -> Vec<(usize, Speculated)> {
-        self.thread.take().and_then(|thread| thread.join().ok()).unwrap_or_default()
-    }
-}
-
-impl Drop for Speculator {
-    fn drop(&mut self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Its results are not needed.
-            let _ = thread.join();
-        }
+    pub(super) fn finish(self) -> Vec<(usize, Speculated)> {
+        self.results.recv().unwrap_or_default()
     }
 }
 

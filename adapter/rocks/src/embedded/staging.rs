@@ -213,7 +213,6 @@ impl Store {
     /// The versions that an earlier process has staged.
     pub(crate) fn find_staged(&self) -> Result<Vec<u64>, StorageError> {
         let decode = |mut bytes: &[u8]| std::iter::from_fn(|| take_u64(&mut bytes)).collect();
-        let found = self.get(None, Family::State, STAGED_KEY, decode);
-        Ok(found.map_err(crate::embedded::error::storage_error)?.unwrap_or_default())
+        Ok(self.get(None, Family::State, STAGED_KEY, decode)?.unwrap_or_default())
     }
 }

@@ -13,8 +13,8 @@ use adapter_api::error::StorageError;
 use crate::embedded::background::Background;
 use crate::embedded::db::schema::KeyBuf;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage;
 use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::upkeep::Host;
 
 /// Keys deleted per batch. A batch blocks runs.
 const BATCH_KEYS: usize = 512;
@@ -33,12 +33,8 @@ pub(crate) struct Sweeper {
 }
 
 impl Sweeper {
-    /// Starts the thread unless it is running. The caller must exclude concurrent runs. `some` deletes one batch under
-    /// the writer lock and reports whether more remain.
-    pub(crate) fn start(
-        &self,
-        some: impl Fn(&mut Progress, &AtomicBool) -> Result<SweepStatus, StorageError> + Send + 'static,
-    ) {
+    /// Starts the thread unless it is running. The caller must exclude concurrent runs.
+    pub(crate) fn start(&self, host: Host) {
         if self.is_running.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -46,7 +42,15 @@ impl Sweeper {
         let work = move |is_stopping: &AtomicBool| {
             let mut progress = Progress::default();
             while !is_stopping.load(Ordering::Acquire) {
-                match some(&mut progress, &is_running) {
+                let status = host.between_runs(|| {
+                    let status = sweep_some(&host.store(), &mut progress);
+                    if matches!(status, Ok(SweepStatus::Last)) {
+                        // Cleared under the writer lock, before another run can flush a database.
+                        is_running.store(false, Ordering::Release);
+                    }
+                    status
+                });
+                match status {
                     Ok(SweepStatus::Last) => return,
                     Ok(SweepStatus::More) => thread::sleep(PAUSE),
                     Ok(SweepStatus::Later) => thread::sleep(LONG_PAUSE),
@@ -67,7 +71,7 @@ impl Sweeper {
 
 /// The result of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SweepStatus {
+enum SweepStatus {
     /// There is more to remove.
     More,
     /// The dirty log is too long. Retry later.
@@ -78,13 +82,13 @@ pub(crate) enum SweepStatus {
 
 /// The database id and meta key at which the next batch starts.
 #[derive(Default)]
-pub(crate) struct Progress {
+struct Progress {
     id: u32,
     from: KeyBuf,
 }
 
 /// Deletes one batch of keys. The caller must hold the writer lock.
-pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<SweepStatus, StorageError> {
+fn sweep_some(store: &Store, progress: &mut Progress) -> Result<SweepStatus, StorageError> {
     if store.dirty_names() > MAX_DIRTY_NAMES {
         return Ok(SweepStatus::Later);
     }
@@ -98,7 +102,7 @@ pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Sweep
     }
     let from = std::mem::take(&mut progress.from);
     let is_whole = from.is_empty();
-    match storage(txn.remove_some(id, from, BATCH_KEYS))? {
+    match txn.remove_some(id, from, BATCH_KEYS)? {
         Some(next) => progress.from = next,
         // Only a scan from the start proves that no key is left: the id may have been reused and dropped again.
         None if is_whole => txn.source.state.databases.forget_dropped(id),

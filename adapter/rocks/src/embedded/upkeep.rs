@@ -6,18 +6,21 @@
 //! and the next command on the set requests the rest.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle, Thread};
+use std::sync::atomic::Ordering;
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use adapter_api::error::{Outcome, StorageError};
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 
+use crate::embedded::background::Background;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::reclaim::Reclaimer;
+use crate::embedded::writer::Writer;
 
 /// Members that are converted at once, while runs wait.
 const SLICE: usize = 1024;
@@ -37,28 +40,38 @@ const MAX_POSTPONED_PAUSE: Duration = Duration::from_secs(20);
 /// The range of a burst is compacted if its files have no more bytes than this for each delete.
 const BYTES_PER_DELETE: u64 = 1024;
 
-/// The adapter operations that background threads need.
-pub(crate) trait Host: Send + 'static {
+/// The adapter's store and its writer, for background threads.
+pub(crate) struct Host {
+    pub(super) store: Arc<ArcSwap<Store>>,
+    pub(super) writer: Arc<Mutex<Writer>>,
+}
+
+impl Host {
     /// The current generation.
-    fn store(&self) -> Arc<Store>;
+    pub(crate) fn store(&self) -> Arc<Store> {
+        self.store.load_full()
+    }
+
     /// Runs `work` while no run is applied.
-    fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T;
+    pub(crate) fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _writer = self.writer.lock();
+        work()
+    }
 }
 
 /// Dropping it stops the thread.
 pub(super) struct Upkeep {
-    thread: Option<JoinHandle<()>>,
-    is_stopping: Arc<AtomicBool>,
+    thread: Thread,
+    _background: Background,
 }
 
 impl Upkeep {
-    pub(super) fn start(host: impl Host, reclaimer: Arc<Reclaimer>) -> std::io::Result<Self> {
-        let is_stopping = Arc::new(AtomicBool::new(false));
-        let stop = Arc::clone(&is_stopping);
-        let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
+    pub(super) fn start(host: Host, reclaimer: Arc<Reclaimer>) -> std::io::Result<Self> {
+        let background = Background::default();
+        let thread = background.run("upkeep", move |is_stopping| {
             let (mut next_look, mut throttle) =
                 (Instant::now() + QUIET, Throttle { rested_at: Instant::now() });
-            while !stop.load(Ordering::Acquire) {
+            while !is_stopping.load(Ordering::Acquire) {
                 let began = Instant::now();
                 if began >= next_look {
                     reclaimer.start_after_deletions(host.store());
@@ -69,34 +82,19 @@ impl Upkeep {
                 }
                 if do_one(&host) {
                     thread::sleep(CHORE_PAUSE);
-                } else if host.store().chores().has_burst() {
+                } else if host.store().chores.has_burst() {
                     thread::park_timeout(QUIET);
                 } else {
                     thread::park_timeout(IDLE);
                 }
             }
         })?;
-        Ok(Self { thread: Some(thread), is_stopping })
+        Ok(Self { thread, _background: background })
     }
 
     /// Registers this thread to be woken by the store's requests.
     pub(super) fn serve(&self, store: &Store) {
-        self.worker().into_iter().for_each(|worker| store.chores().set_worker(worker));
-    }
-
-    fn worker(&self) -> Option<&Thread> {
-        self.thread.as_ref().map(JoinHandle::thread)
-    }
-}
-
-impl Drop for Upkeep {
-    fn drop(&mut self) {
-        self.is_stopping.store(true, Ordering::Release);
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            // It has logged its own errors.
-            let _ = thread.join();
-        }
+        store.chores.set_worker(&self.thread);
     }
 }
 
@@ -115,9 +113,9 @@ impl Throttle {
 }
 
 /// Performs one step of the requested work. Returns false if there was none.
-fn do_one(host: &impl Host) -> bool {
+fn do_one(host: &Host) -> bool {
     let store = host.store();
-    let chores = store.chores();
+    let chores = &store.chores;
     if let Some(name) = chores.conversion() {
         let has_more = host.between_runs(|| convert_slice(&store, &name, SLICE)).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot convert a collection; its next command retries");
@@ -137,7 +135,7 @@ fn do_one(host: &impl Host) -> bool {
 
 /// Compacts after bulk removals, so that the next scan need not. Sparse deletes in much data are left to RocksDB.
 fn compact_bursts(store: &Store) {
-    for (family, deletes) in store.chores().take_ended_bursts() {
+    for (family, deletes) in store.chores.take_ended_bursts() {
         let Some((first, last)) = deletes.ends() else { continue };
         if store.file_bytes(family, first, last) <= deletes.count.saturating_mul(BYTES_PER_DELETE) {
             compact(store, family, &KeyRange::new(KeyBuf::from_slice(first), join(&[last, b"\0"])));
@@ -163,7 +161,7 @@ pub(crate) fn commit_chore<T>(
     work: impl FnOnce(&mut Txn<'_>) -> Outcome<T>,
 ) -> Result<T, StorageError> {
     let mut txn = Txn::begin(store, None);
-    let result = storage(work(&mut txn))?;
+    let result = work(&mut txn)?;
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
     Ok(result)

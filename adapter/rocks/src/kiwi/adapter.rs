@@ -7,8 +7,8 @@ mod tests;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -27,22 +27,21 @@ use adapter_commands::command::scripting;
 use async_trait::async_trait;
 use bytes::Bytes;
 use conf::Storage;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
 use self::misses::{Miss, MissCounter};
-use super::client::{Client, Target};
-use super::connection_state::{ConnectionState, LossReport, missing_value_message};
+use super::client::Client;
+use super::connection_state::{ConnectionState, missing_value_message};
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
 use super::list_locks::ListLocks;
 use super::progress::CountingReader;
 use super::read_ahead::{DryRuns, named, warm_up};
 use super::read_context::ReadContext;
-use super::snapshot_gate::SnapshotGate;
 use super::snapshot_values::SnapshotValues;
-use super::value_cache::ValueCache;
 use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::adapter::applying;
@@ -52,6 +51,7 @@ use crate::embedded::offload::prune;
 use crate::embedded::offload::remote::{RemoteValue, RemoteValues};
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{borrow_args, borrow_calls, run_read, run_reads};
+use crate::embedded::snapshot::StoreSnapshot;
 
 /// Delay before a run retries values that could not be fetched.
 const RETRY: Duration = Duration::from_millis(50);
@@ -67,20 +67,14 @@ const WORKER_SHUTDOWN: Duration = Duration::from_secs(3);
 /// Keys live in an index beside Kiwi, values on Kiwi.
 pub struct KiwiAdapter {
     index: Arc<EmbeddedAdapter>,
-    cache: Arc<ValueCache>,
     fetcher: Fetcher,
     connection: watch::Receiver<ConnectionState>,
-    work: Arc<Notify>,
     client: Arc<Client>,
     control: Arc<Control>,
     /// Where detaching writes the keys that Kiwi cannot hold.
     export_path: PathBuf,
     worker_thread: Mutex<Option<JoinHandle<()>>>,
     config: Storage,
-    safe_reply: usize,
-    runtime: Handle,
-    gate: SnapshotGate,
-    losses: LossReport,
     /// The content has gone back to a position before what reads have already seen.
     rebuilding: AtomicBool,
     /// How often a run has had to wait for values.
@@ -98,8 +92,7 @@ impl KiwiAdapter {
     /// use without a Raft log.
     pub fn open(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
         let index = Arc::new(EmbeddedAdapter::open_tracked(dir, config, wal)?);
-        let cache = Arc::new(ValueCache::new(config.cache_size));
-        let client = Arc::new(Client::new(Target::of(config)));
+        let client = Arc::new(Client::new(config));
         let (connection, connection_watch) =
             watch::channel(ConnectionState::Down(format!("connecting to {}", config.address)));
         let lists = Arc::new(ListLocks::default());
@@ -107,26 +100,21 @@ impl KiwiAdapter {
             Arc::clone(&client),
             Arc::clone(&index),
             connection_watch.clone(),
-            Arc::clone(&cache),
             Arc::clone(&lists),
-            config.hurry,
+            config,
         );
-        let (work, control) = (Arc::new(Notify::new()), Arc::new(Control::default()));
-        let (gate, losses) = (SnapshotGate::default(), LossReport::default());
-        let safe_reply = client.safe_reply();
-        let inline =
-            InlineLimits { keep: if wal { usize::MAX } else { config.keep_values }, reply: safe_reply };
+        let control = Arc::new(Control::default());
+        let inline = InlineLimits {
+            keep: if wal { usize::MAX } else { config.keep_values },
+            reply: client.safe_reply(),
+        };
         let import = KiwiImport::new(config, Arc::clone(&index), Arc::clone(&control));
         let worker = Worker {
-            gate: gate.clone(),
-            losses: losses.clone(),
             client: Arc::clone(&client),
             fetcher: fetcher.clone(),
             index: Arc::clone(&index),
-            cache: Arc::clone(&cache),
             connection,
             lists,
-            work: Arc::clone(&work),
             control: Arc::clone(&control),
             relay: Arc::clone(&import.relay),
             is_standalone: wal,
@@ -140,19 +128,13 @@ impl KiwiAdapter {
             dry_runs: DryRuns::new(fetcher.clone()),
             warm_up: tokio::spawn(warm_up::run(fetcher.unhurried())).abort_handle(),
             index,
-            cache,
             fetcher,
             connection: connection_watch,
-            work,
             client,
             control,
             export_path: dir.with_file_name("detached.resp"),
             worker_thread: Mutex::new(Some(worker_thread)),
             config: config.clone(),
-            safe_reply,
-            runtime: Handle::current(),
-            gate,
-            losses,
             rebuilding: AtomicBool::new(false),
             apply_fetches: AtomicU64::new(0),
             import,
@@ -184,24 +166,20 @@ impl KiwiAdapter {
             tokio::time::sleep(RETRY).await;
         }
         if miss >= Miss::Lost {
-            self.losses.note(&missing.0);
-            self.work.notify_one();
+            self.control.losses.note(&missing.0);
+            self.control.work.notify_one();
         }
         Ok((miss == Miss::Unrepaired).then_some(missing))
     }
 
     fn snapshot_values(&self) -> SnapshotValues {
-        SnapshotValues::begin(&self.index, &self.fetcher, &self.runtime, &self.gate, &self.losses)
-    }
-
-    fn snapshot_with(&self, values: SnapshotValues) -> Result<Box<dyn Snapshot>, StorageError> {
-        Ok(Box::new(self.index.take_snapshot(Some(Box::new(move || Box::new(values))))?))
+        SnapshotValues::begin(&self.fetcher, &self.control)
     }
 
     /// The state of the connection. A Kiwi that has stopped answering is down long before a request times out.
     fn state(&self) -> ConnectionState {
         match (self.connection.borrow().clone(), self.client.liveness().hung_for()) {
-            (ConnectionState::Up(_), Some(silence)) => {
+            (ConnectionState::Up { .. }, Some(silence)) => {
                 ConnectionState::Down(format!("it has answered no request for {} s", silence.as_secs()))
             }
             (state, _) => state,
@@ -211,7 +189,7 @@ impl KiwiAdapter {
     /// Flushes pending changes while that can still finish in time, and logs what remains.
     async fn drain(&self) {
         self.control.draining.store(true, Ordering::Release);
-        self.work.notify_one();
+        self.control.work.notify_one();
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         while !self.is_caught_up() {
             let resumes = Instant::now() + self.control.paused_for().unwrap_or_default();
@@ -243,9 +221,9 @@ impl KiwiAdapter {
     fn stop_worker(&self) {
         self.warm_up.abort();
         self.control.stopping.store(true, Ordering::Release);
-        self.work.notify_one();
+        self.control.work.notify_one();
         self.import.relay.worker.notify_one();
-        let Some(thread) = self.worker_thread.lock().unwrap_or_else(PoisonError::into_inner).take() else {
+        let Some(thread) = self.worker_thread.lock().take() else {
             return;
         };
         blocking(|| {
@@ -344,7 +322,7 @@ impl Adapter for KiwiAdapter {
             if let Some(replies) = applying(&run, || self.index.apply_with(&run, Some(&context)))? {
                 let written = run.batches.iter().map(|batch| batch.raw().len() as u64).sum();
                 self.control.written_bytes.fetch_add(written, Ordering::Relaxed);
-                self.work.notify_one();
+                self.control.work.notify_one();
                 return Ok(replies);
             }
             self.apply_fetches.fetch_add(1, Ordering::Relaxed);
@@ -403,7 +381,7 @@ impl Adapter for KiwiAdapter {
     }
 
     fn join(&self, cluster: Arc<dyn ClusterAccess>) {
-        self.control.join(cluster);
+        *self.control.cluster.lock() = Some(cluster);
     }
 
     async fn unstage(&self) -> Result<(), StorageError> {
@@ -444,11 +422,11 @@ impl Adapter for KiwiAdapter {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        self.snapshot_with(self.snapshot_values())
+        Ok(Box::new(self.index.take_snapshot(Some(Box::new(self.snapshot_values())))?))
     }
 
     fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
-        self.snapshot_with(self.snapshot_values().retryable())
+        Ok(Box::new(self.index.take_snapshot(Some(Box::new(self.snapshot_values().retryable())))?))
     }
 
     fn prepare_checkpoints(&self, directory: &Path, min_bytes: u64) {
@@ -475,22 +453,22 @@ impl Adapter for KiwiAdapter {
         let applied =
             self.index.install(Box::new(CountingReader(stream, Arc::clone(&self.control.progress)))).await?;
         // Whatever was missing has been replaced.
-        self.losses.take();
-        self.work.notify_one();
+        self.control.losses.take();
+        self.control.work.notify_one();
         Ok(applied)
     }
 
     async fn digest(&self) -> Result<(Position, Digest), StorageError> {
         loop {
-            let (snapshot_values, index) = (self.snapshot_values(), Arc::clone(&self.index));
+            let (store, values, index) =
+                (self.index.store(), self.snapshot_values(), Arc::clone(&self.index));
             let digested = tokio::task::spawn_blocking(move || {
-                let digest = index.digest_with(Some(&snapshot_values));
-                (digest, snapshot_values.is_replaced())
+                StoreSnapshot::new(index.store(), Some(Box::new(values)))?.digest()
             });
             match digested.await.map_err(StorageError::engine("make a digest"))? {
                 // A snapshot was installed in the meantime: start over.
-                (Err(StorageError::Lost(_)), true) => {}
-                (digest, _) => return digest,
+                Err(StorageError::Lost(_)) if !Arc::ptr_eq(&store, &self.index.store()) => {}
+                digest => return digest,
             }
         }
     }
@@ -523,12 +501,16 @@ impl Adapter for KiwiAdapter {
             return Err(reason.to_owned());
         }
         let (answer, answered) = oneshot::channel();
-        let request = DetachRequest::new(drain_timeout, self.export_path.clone(), answer);
-        match &mut *self.control.detach() {
+        let request = DetachRequest {
+            drain_deadline: Instant::now() + drain_timeout,
+            export_path: self.export_path.clone(),
+            answer,
+        };
+        match &mut *self.control.detach.lock() {
             Some(_) => return Err("another request to detach is waiting".to_owned()),
             free => *free = Some(request),
         }
-        self.work.notify_one();
+        self.control.work.notify_one();
         answered.await.unwrap_or_else(|_| Err("the node is stopping".to_owned()))
     }
 

@@ -15,13 +15,6 @@ use super::instances;
 /// Bytes that are not UTF-8, and a line ending.
 const BYTES: &[u8] = b"\x00\xff\xfe\r\n*$";
 
-/// The properties that the checks detected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Capabilities {
-    /// The number of RocksDB instances that keys are spread over.
-    pub(super) instances: u16,
-}
-
 /// Why a check failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeError {
@@ -53,10 +46,6 @@ const fn int(number: i64) -> BytesFrame {
     BytesFrame::Integer(number)
 }
 
-fn key(name: &str) -> Vec<u8> {
-    [RESERVED, b"probe:", name.as_bytes()].concat()
-}
-
 /// Refuses a Kiwi that runs in its own Raft mode. This read is the only way to tell: it is for a data type that the
 /// Raft mode does not support.
 pub(super) async fn refuse_raft_mode(client: &Client) -> Result<(), ProbeError> {
@@ -73,17 +62,24 @@ pub(super) async fn refuse_raft_mode(client: &Client) -> Result<(), ProbeError> 
     }
 }
 
-/// Runs all checks.
-pub(super) async fn probe(client: &Arc<Client>) -> Result<Capabilities, ProbeError> {
+/// Runs all checks. Returns the number of RocksDB instances that keys are spread over.
+pub(super) async fn probe(client: &Arc<Client>) -> Result<u16, ProbeError> {
     let mut trying = JoinSet::new();
-    for checks in [strings(), numbers(), hashes(), lists(), sets(), sorted_sets()] {
+    for checks in [
+        on_key("string", strings),
+        on_key("mark", numbers),
+        on_key("hash", hashes),
+        on_key("list", lists),
+        on_key("set", sets),
+        on_key("zset", sorted_sets),
+    ] {
         let client = Arc::clone(client);
         trying.spawn(async move { run(&client, checks).await });
     }
     while let Some(tried) = trying.join_next().await {
         tried.map_err(|error| ProbeError::Incompatible(error.to_string()))??;
     }
-    Ok(Capabilities { instances: instances::count(client).await? })
+    instances::count(client).await
 }
 
 async fn run(client: &Client, checks: Vec<Check>) -> Result<(), ProbeError> {
@@ -109,83 +105,67 @@ async fn run(client: &Client, checks: Vec<Check>) -> Result<(), ProbeError> {
     Ok(())
 }
 
-/// Removes whatever an earlier probe left behind.
-fn clean(name: &str) -> Vec<Check> {
-    vec![check(&[b"SET", &key(name), b""], ok()), check(&[b"DEL", &key(name)], int(1))]
+/// The checks on one reserved key, after the removal of whatever an earlier probe left there.
+fn on_key(name: &str, checks: fn(&[u8]) -> Vec<Check>) -> Vec<Check> {
+    let key = [RESERVED, b"probe:", name.as_bytes()].concat();
+    let clean = [check(&[b"SET", &key, b""], ok()), check(&[b"DEL", &key], int(1))];
+    clean.into_iter().chain(checks(&key)).collect()
 }
 
-fn strings() -> Vec<Check> {
-    let key = key("string");
-    let mut checks = clean("string");
-    checks.extend([
-        check(&[b"MSET", &key, BYTES], ok()),
-        check(&[b"MGET", &key], BytesFrame::Array(vec![bulk(BYTES)])),
-        check(&[b"SETRANGE", &key, b"2", b"\xfdx"], int(7)),
-        check(&[b"GETRANGE", &key, b"1", b"4"], bulk(b"\xff\xfdx\n")),
-        check(&[b"DEL", &key], int(1)),
-        check(&[b"EXISTS", &key], int(0)),
-    ]);
-    checks
+fn strings(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"MSET", key, BYTES], ok()),
+        check(&[b"MGET", key], BytesFrame::Array(vec![bulk(BYTES)])),
+        check(&[b"SETRANGE", key, b"2", b"\xfdx"], int(7)),
+        check(&[b"GETRANGE", key, b"1", b"4"], bulk(b"\xff\xfdx\n")),
+        check(&[b"DEL", key], int(1)),
+        check(&[b"EXISTS", key], int(0)),
+    ]
 }
 
 /// Ownership markers are advanced with GETSET.
-fn numbers() -> Vec<Check> {
-    let key = key("mark");
-    let mut checks = clean("mark");
-    checks.extend([
-        check(&[b"SET", &key, b"1"], ok()),
-        check(&[b"GETSET", &key, b"2"], bulk(b"1")),
-        check(&[b"DEL", &key], int(1)),
-    ]);
-    checks
+fn numbers(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"SET", key, b"1"], ok()),
+        check(&[b"GETSET", key, b"2"], bulk(b"1")),
+        check(&[b"DEL", key], int(1)),
+    ]
 }
 
-fn hashes() -> Vec<Check> {
-    let key = key("hash");
-    let mut checks = clean("hash");
-    checks.extend([
-        check(&[b"HMSET", &key, b"a", b"1", BYTES, b"2"], ok()),
-        check(&[b"HMGET", &key, BYTES, b"b"], BytesFrame::Array(vec![bulk(b"2"), BytesFrame::Null])),
-        check(&[b"HDEL", &key, b"a"], int(1)),
-        check(&[b"DEL", &key], int(1)),
-    ]);
-    checks
+fn hashes(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"HMSET", key, b"a", b"1", BYTES, b"2"], ok()),
+        check(&[b"HMGET", key, BYTES, b"b"], BytesFrame::Array(vec![bulk(b"2"), BytesFrame::Null])),
+        check(&[b"HDEL", key, b"a"], int(1)),
+        check(&[b"DEL", key], int(1)),
+    ]
 }
 
-fn lists() -> Vec<Check> {
-    let key = key("list");
-    let mut checks = clean("list");
-    checks.extend([
-        check(&[b"RPUSH", &key, b"b", BYTES], int(2)),
-        check(&[b"LPUSH", &key, b"a"], int(3)),
-        check(&[b"LSET", &key, b"0", b"c"], ok()),
-        check(&[b"LTRIM", &key, b"0", b"2"], ok()),
-        check(&[b"LRANGE", &key, b"0", b"2"], BytesFrame::Array(vec![bulk(b"c"), bulk(b"b"), bulk(BYTES)])),
-        check(&[b"LLEN", &key], int(3)),
-        check(&[b"DEL", &key], int(1)),
-    ]);
-    checks
+fn lists(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"RPUSH", key, b"b", BYTES], int(2)),
+        check(&[b"LPUSH", key, b"a"], int(3)),
+        check(&[b"LSET", key, b"0", b"c"], ok()),
+        check(&[b"LTRIM", key, b"0", b"2"], ok()),
+        check(&[b"LRANGE", key, b"0", b"2"], BytesFrame::Array(vec![bulk(b"c"), bulk(b"b"), bulk(BYTES)])),
+        check(&[b"LLEN", key], int(3)),
+        check(&[b"DEL", key], int(1)),
+    ]
 }
 
-fn sets() -> Vec<Check> {
-    let key = key("set");
-    let mut checks = clean("set");
-    checks.extend([
-        check(&[b"SADD", &key, BYTES], int(1)),
-        check(&[b"SADD", &key, b"a", b"b"], int(2)),
-        check(&[b"SREM", &key, BYTES], int(1)),
-        check(&[b"DEL", &key], int(1)),
-    ]);
-    checks
+fn sets(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"SADD", key, BYTES], int(1)),
+        check(&[b"SADD", key, b"a", b"b"], int(2)),
+        check(&[b"SREM", key, BYTES], int(1)),
+        check(&[b"DEL", key], int(1)),
+    ]
 }
 
-fn sorted_sets() -> Vec<Check> {
-    let key = key("zset");
-    let mut checks = clean("zset");
-    checks.extend([
-        check(&[b"ZADD", &key, b"1.5", BYTES, b"-1.7976931348623157e308", b"a"], int(2)),
-        check(&[b"ZREM", &key, BYTES], int(1)),
-        check(&[b"DEL", &key], int(1)),
-    ]);
-    checks
+fn sorted_sets(key: &[u8]) -> Vec<Check> {
+    vec![
+        check(&[b"ZADD", key, b"1.5", BYTES, b"-1.7976931348623157e308", b"a"], int(2)),
+        check(&[b"ZREM", key, BYTES], int(1)),
+        check(&[b"DEL", key], int(1)),
+    ]
 }

@@ -1,11 +1,10 @@
 //! The state of the connection to Kiwi.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
-use super::compatibility::Capabilities;
 use crate::embedded::offload::remote::ValueId;
 
 /// The state of the connection to Kiwi.
@@ -13,8 +12,8 @@ use crate::embedded::offload::remote::ValueId;
 pub(super) enum ConnectionState {
     /// No usable connection.
     Down(String),
-    /// Kiwi is reachable, owned by this node, and compatible.
-    Up(Capabilities),
+    /// Kiwi is reachable, owned by this node, and compatible. It spreads keys over this many RocksDB instances.
+    Up { instances: u16 },
     /// Kiwi is reachable and must not be used; only an operator can change that.
     Refused(String),
     /// Kiwi has lost data.
@@ -26,7 +25,7 @@ impl ConnectionState {
     pub(super) const fn state(&self) -> &'static str {
         match self {
             Self::Down(_) => "down",
-            Self::Up(_) => "up",
+            Self::Up { .. } => "up",
             Self::Refused(_) => "refused",
             Self::Lost(_) => "lost",
         }
@@ -35,7 +34,7 @@ impl ConnectionState {
     /// Why the connection cannot be used; none if it can.
     pub(super) fn trouble(&self) -> Option<&str> {
         match self {
-            Self::Up(_) => None,
+            Self::Up { .. } => None,
             Self::Down(reason) | Self::Refused(reason) | Self::Lost(reason) => Some(reason),
         }
     }
@@ -50,13 +49,13 @@ pub(super) fn missing_value_message(key: &[u8]) -> String {
 pub(super) const MAX_REPAIRS: usize = 256;
 
 /// Lets readers report to the write-behind worker that Kiwi lacks a value, or has a wrong one.
-#[derive(Clone, Default)]
-pub(super) struct LossReport(Arc<Mutex<BTreeSet<Bytes>>>);
+#[derive(Default)]
+pub(super) struct LossReport(Mutex<BTreeSet<Bytes>>);
 
 impl LossReport {
     /// Reports a value. The worker checks its key again, so a mistaken report is harmless.
     pub(super) fn note(&self, id: &ValueId) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         if keys.len() <= MAX_REPAIRS {
             keys.insert(id.key.clone());
         }
@@ -64,6 +63,6 @@ impl LossReport {
 
     /// Takes the reported keys.
     pub(super) fn take(&self) -> BTreeSet<Bytes> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }

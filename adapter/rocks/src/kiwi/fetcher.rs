@@ -101,19 +101,18 @@ impl Fetcher {
         client: Arc<Client>,
         index: Arc<EmbeddedAdapter>,
         connection: watch::Receiver<ConnectionState>,
-        cache: Arc<ValueCache>,
         lists: Arc<ListLocks>,
-        hurry: bool,
+        config: &conf::Storage,
     ) -> Self {
         let (requests, incoming) = mpsc::unbounded_channel();
         let fetch_loop = Arc::new(FetchLoop {
             client,
             index,
             connection,
-            cache,
+            cache: Arc::new(ValueCache::new(config.cache_size)),
             lists,
             series: ClientSeries::default(),
-            hurry,
+            hurry: config.hurry,
             runtime: Handle::current(),
             waiting: Semaphore::new(MAX_WAITING),
         });
@@ -133,6 +132,10 @@ impl Fetcher {
 
     pub(super) fn cache(&self) -> &Arc<ValueCache> {
         &self.fetch_loop.cache
+    }
+
+    pub(super) fn runtime(&self) -> &Handle {
+        &self.fetch_loop.runtime
     }
 
     /// The values that later commands are likely to need, given the first misses of one.
@@ -168,7 +171,7 @@ impl Fetcher {
 
     /// As [`Self::fetch_uncached`], but blocks. Returns `None` if Kiwi fails or hangs.
     pub(super) fn fetch_blocking(&self, needs: Vec<RemoteValue>) -> Option<Vec<Found>> {
-        let (fetcher, runtime) = (self.clone(), &self.fetch_loop.runtime);
+        let (fetcher, runtime) = (self.clone(), self.runtime());
         // A task is cancelled when the runtime shuts down, whereas a timer on this thread would panic.
         let fetching = runtime.spawn(async move { fetcher.unless_hung(fetcher.fetch_uncached(needs)).await });
         blocking(|| runtime.block_on(fetching)).ok()??.ok()
@@ -210,7 +213,7 @@ impl Fetcher {
     async fn fetch_content(self, content: ContentId) -> Result<Option<RemoteValue>, FetchError> {
         let (mut after, mut missing) = (None::<Vec<u8>>, None);
         loop {
-            let store = self.fetch_loop.index.store();
+            let store = self.store();
             let remote = blocking(|| store.remote_values_in(&content, after.as_deref()))?;
             let Some(last) = remote.last() else { return Ok(missing) };
             after = Some(last.at.clone());
@@ -228,7 +231,7 @@ impl Fetcher {
                 None => missing = missing.or(Some(need)),
             }
         }
-        let store = self.fetch_loop.index.store();
+        let store = self.store();
         blocking(|| values.chunks(RESTORES_PER_BATCH).try_for_each(|values| store.restore(values)))?;
         Ok(missing)
     }

@@ -22,7 +22,8 @@ use crate::embedded::offload::worker_state::WorkerState;
 
 /// The number of fixed markers. An instance that holds none of them gets an extra one.
 const MARKERS: usize = 16;
-const UNMARKED: &str = "it holds data without this node's ownership marker; adopt that into an empty cluster with \
+/// Why a Kiwi with unowned data is refused.
+pub(super) const UNMARKED: &str = "it holds data without this node's ownership marker; adopt that into an empty cluster with \
     `raft-proxy ctl adopt`, or start Kiwi on another data-dir";
 /// The start of a trailing marker's key. Only a key with the same start can sort after it.
 const TRAILING_PREFIX: &[u8] = &[0xff; 128];
@@ -41,17 +42,11 @@ pub(super) enum Ownership {
     /// The data is another node's.
     Foreign(String),
     /// There is data without any marker.
-    Unmarked(String),
+    Unmarked,
     /// There is data that this node has adopted and not yet taken over.
-    Adopted(String),
+    Adopted,
     /// This node has adopted the data, and an unfinished takeover has already set the markers.
     HalfAdopted,
-}
-
-impl Ownership {
-    pub(super) fn unmarked() -> Self {
-        Self::Unmarked(UNMARKED.to_owned())
-    }
 }
 
 fn key(number: usize) -> Vec<u8> {
@@ -100,9 +95,9 @@ fn marker(state: &WorkerState) -> String {
 /// Advances the markers by one flush. False if they did not name the flush before: this detects a Kiwi that was
 /// emptied between two flushes.
 pub(super) async fn advance(client: &Client, state: &WorkerState) -> Result<bool, RequestError> {
-    let value = marker(state);
-    let swap = Request::new(&[b"GETSET", &key(0), value.as_bytes()]);
-    let (old, set) = tokio::join!(client.call(swap), set_from(client, state, 1));
+    let (value, keys) = (marker(state), keys(key, state.extra.marked_instances));
+    let swap = Request::new(&[b"GETSET", &keys[0], value.as_bytes()]);
+    let (old, set) = tokio::join!(client.call(swap), set_keys(client, state, &keys[1..]));
     set?;
     let old = bulk(old?);
     let before = marker(&WorkerState { sequence: state.sequence.saturating_sub(1), ..state.clone() });
@@ -118,16 +113,12 @@ pub(super) async fn claim(client: &Client, state: &WorkerState) -> Result<(), Re
 
 /// Sets the markers unconditionally.
 pub(super) async fn set(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
-    set_from(client, state, 0).await
+    set_keys(client, state, &keys(key, state.extra.marked_instances)).await
 }
 
 /// Sets the trailing markers. `FLUSHALL` must follow.
 pub(super) async fn set_trailing(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
     set_keys(client, state, &keys(trailing_key, state.extra.marked_instances)).await
-}
-
-async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<(), RequestError> {
-    set_keys(client, state, &keys(key, state.extra.marked_instances)[first..]).await
 }
 
 async fn set_keys(client: &Client, state: &WorkerState, keys: &[Vec<u8>]) -> Result<(), RequestError> {
@@ -182,8 +173,12 @@ pub(super) async fn read(
         marked(client, state, found, is_adopted)
     } else if has_trailing_marker(client, state).await? {
         Ownership::Behind(format!("{} was interrupted while it was being emptied", client.address()))
+    } else if is_empty(client).await? {
+        Ownership::Empty
+    } else if is_adopted {
+        Ownership::Adopted
     } else {
-        unmarked(client, is_adopted).await?
+        Ownership::Unmarked
     };
     Ok((ownership, lineage))
 }
@@ -238,14 +233,6 @@ fn marked(
         }
     }
     Ownership::Ours
-}
-
-/// Classifies a Kiwi without markers.
-async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, RequestError> {
-    if is_empty(client).await? {
-        return Ok(Ownership::Empty);
-    }
-    Ok(if is_adopted { Ownership::Adopted(UNMARKED.to_owned()) } else { Ownership::unmarked() })
 }
 
 /// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it returns nil for an instance that fails to read.

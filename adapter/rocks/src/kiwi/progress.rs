@@ -1,10 +1,11 @@
 //! The progress of a long operation, for the storage's health.
 
 use std::io::{self, Read};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter_api::ImportProgress;
+use parking_lot::Mutex;
 
 /// What is running, and how much it has processed.
 #[derive(Debug, Default)]
@@ -30,15 +31,14 @@ impl Progress {
         self.total_keys.store(total_keys, Relaxed);
         self.keys.store(0, Relaxed);
         self.bytes.store(0, Relaxed);
-        *self.activity() = Some(activity);
+        *self.activity.lock() = Some(activity);
     }
 
     pub(super) fn current(&self) -> Option<ImportProgress> {
-        let mut current = ImportProgress::default();
-        current.step = (*self.activity())?.to_owned();
-        [current.keys, current.total_keys, current.bytes] =
+        let step = (*self.activity.lock())?.to_owned();
+        let [keys, total_keys, bytes] =
             [&self.keys, &self.total_keys, &self.bytes].map(|count| count.load(Relaxed));
-        Some(current)
+        Some(ImportProgress { step, keys, total_keys, bytes })
     }
 
     pub(super) fn add_key(&self) {
@@ -51,22 +51,18 @@ impl Progress {
 
     /// A sentence for operators, while an activity is running.
     pub(super) fn sentence(&self) -> Option<String> {
-        let activity = (*self.activity())?;
+        let activity = (*self.activity.lock())?;
         Some(match (self.keys.load(Relaxed), self.bytes.load(Relaxed)) {
             (keys, 0) => format!("{activity}: {keys} keys so far"),
             (0, bytes) => format!("{activity}: {bytes} bytes so far"),
             (keys, bytes) => format!("{activity}: {keys} keys, {bytes} bytes so far"),
         })
     }
-
-    fn activity(&self) -> MutexGuard<'_, Option<&'static str>> {
-        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        *self.0.activity() = None;
+        *self.0.activity.lock() = None;
     }
 }
 

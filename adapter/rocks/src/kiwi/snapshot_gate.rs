@@ -3,16 +3,18 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::embedded::db::names::place_point;
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::offload::missing::{RemoteCursor, Within};
 use crate::embedded::offload::saved::SavedValues;
 
-#[derive(Clone, Default)]
-pub(super) struct SnapshotGate(Arc<Mutex<Vec<Weak<Scan>>>>);
+#[derive(Default)]
+pub(super) struct SnapshotGate(Mutex<Vec<Weak<Scan>>>);
 
 impl SnapshotGate {
     /// Registers a scan. Call it before the scan's snapshot is taken.
@@ -27,18 +29,14 @@ impl SnapshotGate {
             saved: OnceLock::new(),
             saving: Mutex::default(),
         });
-        self.lock().push(Arc::downgrade(&scan));
+        self.0.lock().push(Arc::downgrade(&scan));
         RunningScan(scan)
     }
 
     pub(super) fn scans(&self) -> Vec<Arc<Scan>> {
-        let mut scans = self.lock();
+        let mut scans = self.0.lock();
         scans.retain(|scan| scan.strong_count() > 0);
         scans.iter().filter_map(Weak::upgrade).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Scan>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

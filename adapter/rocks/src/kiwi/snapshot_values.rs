@@ -1,7 +1,7 @@
 //! The values of a snapshot scan, at one position while writes go on.
 //!
 //! The index is pinned by a RocksDB snapshot. Values on Kiwi are fetched when the scan reaches them, many at a
-//! time. A flush that changes them before then saves them first ([`SnapshotGate`]).
+//! time. A flush that changes them before then saves them first ([`super::snapshot_gate`]).
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -12,12 +12,11 @@ use std::time::Duration;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::failpoint;
 use bytes::Bytes;
-use tokio::runtime::Handle;
 
-use super::connection_state::{LossReport, missing_value_message};
+use super::connection_state::missing_value_message;
 use super::fetcher::Fetcher;
-use super::snapshot_gate::{RunningScan, SnapshotGate};
-use crate::embedded::EmbeddedAdapter;
+use super::snapshot_gate::RunningScan;
+use super::write_behind::Control;
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValues, ValueId};
@@ -30,11 +29,9 @@ const CANCELED: &str = "it was canceled, because changes to Kiwi had to wait for
 
 /// Remote values for a scan in order: each fetch reads ahead, in this key and those after it. Blocking.
 pub(super) struct SnapshotValues {
-    index: Arc<EmbeddedAdapter>,
     fetcher: Fetcher,
-    runtime: Handle,
-    scan: RefCell<Option<RunningScan>>,
-    losses: LossReport,
+    control: Arc<Control>,
+    scan: RunningScan,
     /// The generation being scanned.
     store: Arc<Store>,
     prefetched: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
@@ -42,41 +39,30 @@ pub(super) struct SnapshotValues {
 
 impl SnapshotValues {
     /// Begins a scan of the current generation.
-    pub(super) fn begin(
-        index: &Arc<EmbeddedAdapter>,
-        fetcher: &Fetcher,
-        runtime: &Handle,
-        gate: &SnapshotGate,
-        losses: &LossReport,
-    ) -> Self {
+    pub(super) fn begin(fetcher: &Fetcher, control: &Arc<Control>) -> Self {
         Self {
-            index: Arc::clone(index),
             fetcher: fetcher.clone(),
-            runtime: runtime.clone(),
-            scan: RefCell::new(Some(gate.begin_scan())),
-            losses: losses.clone(),
-            store: index.store(),
+            control: Arc::clone(control),
+            scan: control.gate.begin_scan(),
+            store: fetcher.store(),
             prefetched: RefCell::default(),
         }
     }
 
     /// Allows the worker to cancel the scan.
     pub(super) fn retryable(self) -> Self {
-        if let Some(scan) = &*self.scan.borrow() {
-            scan.0.is_retryable.store(true, Ordering::Relaxed);
-        }
+        self.scan.0.is_retryable.store(true, Ordering::Relaxed);
         self
     }
 
     /// Whether the generation being scanned has been replaced.
     pub(super) fn is_replaced(&self) -> bool {
-        !Arc::ptr_eq(&self.store, &self.index.store())
+        !Arc::ptr_eq(&self.store, &self.fetcher.store())
     }
 
     /// Ask after Kiwi: a value is saved before it is changed there.
     fn saved(&self, id: &ValueId, pointer: ValuePointer) -> Result<Option<Bytes>, StorageError> {
-        let scan = self.scan.borrow();
-        scan.as_ref().and_then(|scan| scan.0.saved.get()).map_or(Ok(None), |saved| saved.get(id, pointer))
+        self.scan.0.saved.get().map_or(Ok(None), |saved| saved.get(id, pointer))
     }
 
     fn fetch(&self, id: &ValueId, pointer: ValuePointer, next: &Readahead<'_>) -> Outcome<Bytes> {
@@ -89,9 +75,9 @@ impl SnapshotValues {
             }
             let mut needs = vec![(id.clone(), pointer)];
             needs.extend(next(id)?);
-            let fetched = self.runtime.block_on(self.fetcher.fetch(needs));
+            let fetched = self.fetcher.runtime().block_on(self.fetcher.fetch(needs));
             // Checked after the fetch, so that a value which has changed meanwhile is not reported as lost.
-            if self.scan.borrow().as_ref().is_some_and(|scan| scan.0.is_canceled()) {
+            if self.scan.0.is_canceled() {
                 return Err(StorageError::engine("finish a snapshot")(CANCELED).into());
             }
             match fetched {
@@ -104,7 +90,7 @@ impl SnapshotValues {
                             value = self.saved(&id, pointer)?;
                         }
                         if value.is_none() && !self.is_replaced() {
-                            self.losses.note(&id);
+                            self.control.losses.note(&id);
                         }
                         // A repaired value is in the cache before it is written to Kiwi.
                         if let Some(value) = value.or_else(|| self.fetcher.cache().peek(&id, pointer)) {
@@ -120,7 +106,7 @@ impl SnapshotValues {
             std::thread::sleep(RETRY);
         }
         match last {
-            Some(error) if !self.index.store().worker_state()?.lost => {
+            Some(error) if !self.fetcher.store().worker_state()?.lost => {
                 Err(StorageError::Away(error.to_string()).into())
             }
             Some(error) => Err(StorageError::Lost(error.to_string()).into()),
@@ -152,19 +138,11 @@ impl RemoteValues for SnapshotValues {
     }
 
     fn scan_began(&self, snapshot: &SharedSnapshot) {
-        if let Some(scan) = &*self.scan.borrow() {
-            scan.0.snapshot.get_or_init(|| snapshot.clone());
-        }
+        self.scan.0.snapshot.get_or_init(|| snapshot.clone());
     }
 
     fn scan_reached(&self, key: &[u8]) {
-        if let Some(scan) = &*self.scan.borrow() {
-            scan.advance_to(key);
-        }
-    }
-
-    fn scan_ended(&self) {
-        self.scan.take();
+        self.scan.advance_to(key);
     }
 }
 
@@ -176,11 +154,11 @@ mod tests {
     use crate::kiwi::fetcher::mock::with_worker;
     use crate::kiwi::write_behind::Worker;
 
-    fn read(Worker { index, fetcher, runtime, gate, losses, .. }: &Worker) -> Option<Bytes> {
-        let values = SnapshotValues::begin(index, fetcher, runtime, gate, losses);
+    fn read(Worker { fetcher, control, .. }: &Worker) -> Option<Bytes> {
+        let values = SnapshotValues::begin(fetcher, control);
         let id = ValueId { key: "k".into(), part: Part::String };
         let value = values.value(id, ValuePointer::of(b"v"), &|_| Ok(Vec::new()));
-        assert_eq!(losses.take(), ["k".into()].into());
+        assert_eq!(control.losses.take(), ["k".into()].into());
         value.ok()
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
@@ -75,12 +75,12 @@ impl ValueCache {
     pub(super) fn peek(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
         let matching = |(known, value): (ValuePointer, Bytes)| (known == pointer).then_some(value);
         let cached = self.values.as_ref().and_then(|values| values.get(id)).and_then(matching);
-        cached.or_else(|| self.pinned().values.get(id).cloned().and_then(matching))
+        cached.or_else(|| self.pinned.lock().values.get(id).cloned().and_then(matching))
     }
 
     /// Keeps values for a few seconds, even if the cache is full or disabled.
     pub(super) fn pin(&self, values: Values) {
-        let (mut pinned, now) = (self.pinned(), Instant::now());
+        let (mut pinned, now) = (self.pinned.lock(), Instant::now());
         for (id, (pointer, value)) in values {
             // Copied: a slice would keep the whole reply in memory.
             let value = (pointer, Bytes::copy_from_slice(&value));
@@ -94,11 +94,7 @@ impl ValueCache {
 
     /// Frees the values that have been pinned for too long.
     pub(super) fn unpin_expired(&self) {
-        self.pinned().trim();
-    }
-
-    fn pinned(&self) -> MutexGuard<'_, Pinned> {
-        self.pinned.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pinned.lock().trim();
     }
 
     pub(super) fn capacity(&self) -> u64 {

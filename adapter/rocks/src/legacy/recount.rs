@@ -5,16 +5,16 @@
 //! for each store, in the background, and the running sum is corrected.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Flow, Point};
+use parking_lot::Mutex;
 
 use crate::embedded::background::Background;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, Record, meta_start, split_meta_key};
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
@@ -36,14 +36,14 @@ struct Progress {
 
 impl Recounter {
     /// The exact live data size, or `None` until a recount has confirmed it. Starts a recount if needed.
-    pub(crate) fn live_bytes(&self, host: impl Host) -> Option<u64> {
+    pub(crate) fn live_bytes(&self, host: Host) -> Option<u64> {
         let store = host.store();
         let state = store.state();
         // The keys of a flushed database count until they are swept.
         if !state.is_extended || !state.databases.dropped().is_empty() {
             return None;
         }
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         if progress.exact.ptr_eq(&Arc::downgrade(&store)) {
             return Some(state.live_bytes);
         }
@@ -56,7 +56,7 @@ impl Recounter {
                     false
                 });
                 let exact = if is_exact { Arc::downgrade(&store) } else { Weak::new() };
-                *lock(&shared) = Progress { is_running: false, exact };
+                *shared.lock() = Progress { is_running: false, exact };
             };
             let started = self.thread.run("recount", work);
             progress.is_running = started
@@ -68,8 +68,8 @@ impl Recounter {
 }
 
 /// Counts, and corrects the running sum. Returns whether that was exact already.
-fn correct(host: &impl Host, store: &Store, is_stopping: &AtomicBool) -> Result<bool, StorageError> {
-    let Some((assumed, counted)) = storage(count(store, is_stopping))? else { return Ok(false) };
+fn correct(host: &Host, store: &Store, is_stopping: &AtomicBool) -> Result<bool, StorageError> {
+    let Some((assumed, counted)) = count(store, is_stopping)? else { return Ok(false) };
     if assumed != counted {
         let adjust = |txn: &mut Txn<'_>| {
             txn.source.state.live_bytes = (txn.source.state.live_bytes + counted).saturating_sub(assumed);
@@ -89,8 +89,4 @@ fn count(store: &Store, is_stopping: &AtomicBool) -> Outcome<Option<(u64, u64)>>
         Ok(if is_stopping.load(Ordering::Acquire) { Flow::Break(()) } else { Flow::Continue(()) })
     })?;
     Ok(flow.is_continue().then_some((view.source.state()?.live_bytes, counted)))
-}
-
-fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
-    progress.lock().unwrap_or_else(PoisonError::into_inner)
 }

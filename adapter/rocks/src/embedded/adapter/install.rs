@@ -11,7 +11,7 @@ use adapter_api::{Applied, failpoint};
 use super::EmbeddedAdapter;
 use crate::embedded::data_dir::Generation;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::{OpenError, storage};
+use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
@@ -62,7 +62,7 @@ impl EmbeddedAdapter {
 
 /// Reads whether the content of a store that has just been opened follows another server.
 pub(super) fn load_following(store: &Store) -> Result<(), StorageError> {
-    let following = storage(following::stored(&View::short(store, 0, ViewBudget::Unhurried)))?;
+    let following = following::stored(&View::short(store, 0, ViewBudget::Unhurried))?;
     store.set_following(following);
     Ok(())
 }
@@ -77,7 +77,7 @@ fn fill(store: &Store, stream: impl Read) -> Result<(), StorageError> {
     }
     load_into(&mut txn, &mut reader)?;
     failpoint::reached("install-loaded");
-    txn.source.following = storage(following::stored(&txn))?;
+    txn.source.following = following::stored(&txn)?;
     txn.advance(applied.now_ms);
     txn.commit(applied.position)?;
     store.flush()

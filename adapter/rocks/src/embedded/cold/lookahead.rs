@@ -4,12 +4,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter_api::error::Outcome;
 use adapter_api::{Batch, Run, blocking};
+use parking_lot::Mutex;
 
 use super::hints::Hints;
 use super::readers::FOR_RUNS;
@@ -63,7 +64,7 @@ impl Drop for Queue {
 
 impl Waiting {
     pub(crate) fn push(&self, store: &Arc<Store>, index: u64, batch: &Batch) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         if self.is_cold.load(Ordering::Relaxed)
             && queue.batches.is_empty()
             && queue.started.len() < MAX_STARTED
@@ -83,7 +84,7 @@ impl Waiting {
     }
 
     fn take(&self) -> Option<Batch> {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         let (index, batch) = queue.pop_up_to(u64::MAX)?;
         queue.taken = index;
         Some(batch)
@@ -91,12 +92,8 @@ impl Waiting {
 
     /// Waits for the loads that have started up to an index. Returns whether there were any.
     fn finish_up_to(&self, last: u64) -> bool {
-        let next = || self.lock().started.pop_front_if(|(index, _)| *index <= last);
+        let next = || self.queue.lock().started.pop_front_if(|(index, _)| *index <= last);
         std::iter::from_fn(next).filter(|(_, ended)| blocking(|| ended.recv()) == Ok(true)).count() > 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -122,7 +119,7 @@ impl<'a> Lookahead<'a> {
     /// Waits for the loads that have started for the run.
     pub(crate) fn new(store: &'a Store, run: &'a Run, waiting: &'a Waiting) -> Self {
         waiting.is_cold.store(waiting.finish_up_to(run.position.index), Ordering::Relaxed);
-        let mut queue = waiting.lock();
+        let mut queue = waiting.queue.lock();
         while queue.pop_up_to(run.position.index).is_some() {}
         Self {
             store,
@@ -227,7 +224,7 @@ mod tests {
         for count in around(MAX_STARTED) {
             let waiting = Waiting::default();
             let counts = || {
-                let queue = waiting.lock();
+                let queue = waiting.queue.lock();
                 [queue.started.len(), queue.batches.len()]
             };
             Lookahead::new(&store, &Run::default(), &waiting).missed(Vec::new()).unwrap();

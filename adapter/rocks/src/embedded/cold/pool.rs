@@ -5,9 +5,10 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
@@ -35,7 +36,7 @@ impl Pool {
     /// Starts jobs in order. If the system refuses a thread, the waiting jobs are dropped.
     pub(super) fn submit(&'static self, jobs: Vec<Job>) {
         let (woken, new) = {
-            let (count, mut state) = (jobs.len(), self.lock());
+            let (count, mut state) = (jobs.len(), self.state.lock());
             state.jobs.extend(jobs);
             let kept = state.idle.len().saturating_sub(count);
             let woken = state.idle.split_off(kept);
@@ -46,7 +47,7 @@ impl Pool {
         woken.iter().for_each(Thread::unpark);
         for _ in 0..new {
             if thread::Builder::new().name("disk-reader".to_owned()).spawn(|| self.work()).is_err() {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 state.threads -= 1;
                 let dropped = std::mem::take(&mut state.jobs);
                 drop((state, dropped));
@@ -63,7 +64,7 @@ impl Pool {
     /// Waits for a job. `None` ends the thread.
     fn next_job(&self) -> Option<Job> {
         let (this, until) = (thread::current(), Instant::now() + self.keep_alive);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while state.jobs.is_empty() {
             let Some(left) = until.checked_duration_since(Instant::now()) else {
                 state.threads -= 1;
@@ -72,15 +73,11 @@ impl Pool {
             state.idle.push(this.clone());
             drop(state);
             thread::park_timeout(left);
-            state = self.lock();
+            state = self.state.lock();
             // It is still listed after a timeout or a spurious wake-up.
             state.idle.retain(|idle| idle.id() != this.id());
         }
         state.jobs.pop_front()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -117,7 +114,7 @@ mod tests {
     fn jobs_run_at_once_up_to_the_limit_and_the_others_later() {
         for count in around(THREADS) {
             let pool = new_pool(Duration::from_secs(3600));
-            assert_eq!((run(pool, count), pool.lock().threads), (count, count.min(THREADS)));
+            assert_eq!((run(pool, count), pool.state.lock().threads), (count, count.min(THREADS)));
             assert!((0..100).all(|_| run(pool, count) == count));
         }
     }
@@ -128,7 +125,7 @@ mod tests {
         for _ in 0..100 {
             assert_eq!(run(pool, THREADS), THREADS);
         }
-        while pool.lock().threads > 0 {
+        while pool.state.lock().threads > 0 {
             thread::yield_now();
         }
         assert_eq!(run(pool, THREADS), THREADS);

@@ -1,10 +1,12 @@
 //! Work that commands leave to the [upkeep](crate::embedded::upkeep) thread.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::Thread;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::rows::AllEffects;
@@ -84,20 +86,20 @@ impl MaintenanceQueue {
         }
         let waste = self.waste.fetch_add(steps, Ordering::Relaxed) + steps;
         if waste >= self.compaction_cost.load(Ordering::Relaxed).max(MIN_SKIPPED_TOMBSTONES) {
-            self.requests().compaction.get_or_insert_with(passed);
+            self.requests.lock().compaction.get_or_insert_with(passed);
             self.wake();
         }
     }
 
     /// The range to compact. It stays requested until [`Self::compacted`].
     pub(crate) fn compaction(&self) -> Option<(Family, KeyRange)> {
-        self.requests().compaction.clone()
+        self.requests.lock().compaction.clone()
     }
 
     pub(crate) fn compacted(&self, took: Duration) {
         self.compaction_cost.store((took.as_nanos() / STEP.as_nanos()) as u64, Ordering::Relaxed);
         self.waste.store(0, Ordering::Relaxed);
-        self.requests().compaction = None;
+        self.requests.lock().compaction = None;
     }
 
     /// Counts the deletes of a run. Pages, chunks and deadlines are left out, because no scan has to skip their
@@ -110,7 +112,7 @@ impl MaintenanceQueue {
             let (count, first, last) = deleted.fold((1, any, any), |(count, first, last), (key, _)| {
                 (count + 1, first.min(key), last.max(key))
             });
-            let deletes = &mut self.requests().deletes[family as usize];
+            let deletes = &mut self.requests.lock().deletes[family as usize];
             let was_burst = deletes.count >= BURST;
             deletes.add(count, first.bytes(), last.bytes());
             if deletes.count >= BURST && !was_burst {
@@ -121,13 +123,13 @@ impl MaintenanceQueue {
 
     /// Whether a burst of deletes is in progress.
     pub(crate) fn has_burst(&self) -> bool {
-        self.requests().deletes.iter().any(|deletes| deletes.count >= BURST)
+        self.requests.lock().deletes.iter().any(|deletes| deletes.count >= BURST)
     }
 
     /// Takes the bursts that have ended since the last call.
     pub(crate) fn take_ended_bursts(&self) -> Vec<(Family, Deletes)> {
         let mut ended = Vec::new();
-        for (family, deletes) in Family::ALL.into_iter().zip(&mut self.requests().deletes) {
+        for (family, deletes) in Family::ALL.into_iter().zip(&mut self.requests.lock().deletes) {
             let recent = deletes.count - std::mem::replace(&mut deletes.seen, deletes.count);
             if deletes.count >= BURST && recent < TRICKLE {
                 ended.push((family, std::mem::take(deletes)));
@@ -138,7 +140,7 @@ impl MaintenanceQueue {
 
     /// Requests that a collection is packed, or that the scores of a sorted set move from rows into a tree.
     pub(crate) fn request_conversion(&self, name: &[u8]) {
-        let conversions = &mut self.requests().conversions;
+        let conversions = &mut self.requests.lock().conversions;
         if conversions.len() < MAX_CONVERSIONS && !conversions.contains(name) {
             conversions.insert(name.to_vec());
             self.wake();
@@ -147,19 +149,15 @@ impl MaintenanceQueue {
 
     /// The collection to convert next. It stays requested until [`Self::converted`].
     pub(crate) fn conversion(&self) -> Option<Vec<u8>> {
-        self.requests().conversions.first().cloned()
+        self.requests.lock().conversions.first().cloned()
     }
 
     pub(crate) fn converted(&self, name: &[u8]) {
-        self.requests().conversions.remove(name);
+        self.requests.lock().conversions.remove(name);
     }
 
     pub(super) fn wake(&self) {
         self.worker.get().into_iter().for_each(Thread::unpark);
-    }
-
-    fn requests(&self) -> MutexGuard<'_, Requests> {
-        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -207,7 +205,7 @@ mod tests {
             run[Family::Members as usize].apply(key, Effect { value, is_new: false, mark: 0 });
         }
         chores.note_deletes(&run);
-        let deletes = &chores.requests().deletes[Family::Members as usize];
+        let deletes = &chores.requests.lock().deletes[Family::Members as usize];
         assert_eq!((deletes.count, deletes.ends()), (4, Some((&b"b"[..], &b"e"[..]))));
     }
 

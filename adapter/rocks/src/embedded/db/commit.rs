@@ -1,11 +1,11 @@
 //! Committing: effects that are buffered first, batches that bypass the buffer, and when both become visible.
 
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use adapter_api::error::StorageError;
+use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use rocksdb::{Snapshot, WriteBatch};
 
-use crate::embedded::db::commit_lock::{CommitGuard, CommitPin};
 use crate::embedded::db::locks;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
@@ -21,6 +21,11 @@ use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 const LARGE_BUFFER_BYTES: usize = 64 * 1024;
 /// The buffer is written synchronously once its size, in whole multiples of the seal size, exceeds this.
 const MAX_FILL: usize = 4;
+
+/// Held during a commit. Functions that require the commit lock take a reference to this guard.
+pub(crate) type CommitGuard<'s> = RwLockWriteGuard<'s, ()>;
+/// Held briefly by a reader. It blocks commits, so several look-ups see one state.
+pub(crate) type CommitPin<'s> = RwLockReadGuard<'s, ()>;
 
 /// Everything that a run changes.
 pub(crate) struct Commit {
@@ -192,7 +197,7 @@ impl Store {
             buffer.fill()
         };
         let row_fill = {
-            let mut layers = self.lock_layers();
+            let mut layers = self.layers.lock();
             // Measured before adding this run: an adopted speculative result may exceed the limit, but is still written
             // in the background.
             let fill = layers.active.bytes / self.seal_rows_at;
@@ -212,30 +217,26 @@ impl Store {
     pub(crate) fn check_room(&self) -> Result<(), StorageError> {
         self.check_space().or_else(|error| {
             let record_fill = self.records().fill();
-            let row_fill = self.lock_layers().active.bytes / self.seal_rows_at;
+            let row_fill = self.layers.lock().active.bytes / self.seal_rows_at;
             if record_fill.max(row_fill) > MAX_FILL { Err(error) } else { Ok(()) }
         })
     }
 
     /// The buffered rows as of the last commit.
     pub(crate) fn layers(&self) -> Layers {
-        self.lock_layers().clone()
-    }
-
-    fn lock_layers(&self) -> MutexGuard<'_, Layers> {
-        self.layers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.layers.lock().clone()
     }
 
     /// About how many bytes the buffered records and rows take.
     pub(crate) fn buffered_bytes(&self) -> usize {
         let records = self.records().buffered_bytes();
-        records + self.lock_layers().bytes()
+        records + self.layers.lock().bytes()
     }
 
     /// Whether enough is buffered to be sealed and written.
     pub(crate) fn should_seal(&self) -> bool {
         let has_enough_records = self.records().should_seal();
-        has_enough_records || self.lock_layers().active.bytes >= self.seal_rows_at
+        has_enough_records || self.layers.lock().active.bytes >= self.seal_rows_at
     }
 
     /// Requests that the buffer is sealed and then flushed, unless the WAL already makes every run durable.
@@ -267,7 +268,7 @@ impl Store {
             records.sealed().is_some()
         };
         if is_sealed {
-            self.lock_layers().seal();
+            self.layers.lock().seal();
         }
         Ok(())
     }
@@ -277,7 +278,7 @@ impl Store {
         let _writing = locks::lock(&self.writing);
         let Some(sealed) = self.records().sealed() else { return Ok(()) };
         self.check_space()?;
-        let rows = self.lock_layers().sealed.clone().unwrap_or_default();
+        let rows = self.layers.lock().sealed.clone().unwrap_or_default();
         let (batch, dirty) = {
             let mut batch = WriteBatch::with_capacity_bytes(sealed.bytes() + rows.bytes);
             let records = sealed.in_order();
@@ -291,7 +292,7 @@ impl Store {
         drop(sealed);
         self.write_tracked(batch, dirty)?;
         self.update_cache(&rows.effects, true);
-        self.lock_layers().sealed = None;
+        self.layers.lock().sealed = None;
         self.records_mut().set_written();
         if self.tombstones.is_due() || is_flush_due {
             self.flush_buffers(false)?;
@@ -323,23 +324,23 @@ impl Store {
         self.drain_buffer(&commits)
     }
 
-    /// Takes the commit lock.
+    /// Takes the commit lock, once all readers have released it.
     pub(crate) fn lock_commits(&self) -> CommitGuard<'_> {
-        self.commits.lock()
+        locks::write(&self.commits)
     }
 
     /// Whether a record or a row is buffered.
     pub(crate) fn is_buffered(&self, family: Family, place: &[u8]) -> bool {
         match family {
             Family::Meta => self.records().is_buffered(place),
-            _ => self.lock_layers().get(family, place).is_some(),
+            _ => self.layers.lock().get(family, place).is_some(),
         }
     }
 
     /// Whether anything is buffered.
     pub(crate) fn has_buffered(&self) -> bool {
         let has_records = self.records().has_buffered();
-        has_records || self.lock_layers().bytes() > 0
+        has_records || self.layers.lock().bytes() > 0
     }
 
     /// About how many names the next seal adds to the dirty log.
@@ -348,7 +349,7 @@ impl Store {
             return 0;
         }
         let records = self.records().unsealed();
-        records + self.lock_layers().active.dirty.keys.values().map(|parts| parts.len()).sum::<usize>()
+        records + self.layers.lock().active.dirty.keys.values().map(|parts| parts.len()).sum::<usize>()
     }
 
     /// A RocksDB snapshot that does not include buffered records.
@@ -358,12 +359,12 @@ impl Store {
 
     /// Keeps runs from becoming visible, so that several look-ups see one state. Hold it briefly.
     pub(crate) fn pin_commits(&self) -> CommitPin<'_> {
-        self.commits.pin()
+        locks::read(&self.commits)
     }
 
     /// Like `pin_commits`, but returns `None` if a commit is in progress.
     pub(crate) fn try_pin_commits(&self) -> Option<CommitPin<'_>> {
-        self.commits.try_pin()
+        self.commits.try_read()
     }
 }
 

@@ -9,7 +9,6 @@
 //! | [`databases`], [`names`] | database ids, and the stored names of keys |
 //! | [`state`] | the state record: position, clock, counts |
 //! | [`shared_snapshot`] | a snapshot that owns its store |
-//! | [`commit_lock`] | the lock under which runs become visible |
 //! | [`locks`] | waiting for a lock without holding up the runtime |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
 //! | [`options`], [`geometry`] | RocksDB's options, and those that depend on the machine |
@@ -29,7 +28,6 @@
 
 pub(crate) mod chores;
 pub(crate) mod commit;
-pub(crate) mod commit_lock;
 mod compaction;
 pub(crate) mod cursor;
 pub(crate) mod databases;

@@ -11,6 +11,7 @@ use crate::embedded::db::names::split_name;
 use crate::embedded::db::record_cache::RecordCache;
 use crate::embedded::db::schema::{Family, meta_key, split_point};
 use crate::embedded::db::store::Store;
+use crate::planner::likely_key;
 
 /// Batches with fewer commands are not worth prefetching.
 const MIN_PREFETCH_COMMANDS: u32 = 16;
@@ -65,12 +66,8 @@ impl Store {
         self.records.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Prefetches the records of a batch's keys into the CPU caches. `likely_key` picks one from each command.
-    pub(crate) fn fetch_ahead(
-        &self,
-        batch: &Batch,
-        likely_key: impl for<'a> Fn(&[&'a [u8]]) -> Option<&'a [u8]>,
-    ) -> Result<(), StorageError> {
+    /// Prefetches the records of a batch's keys into the CPU caches.
+    pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
         if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
             return Ok(());
         }

@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::sync::{Arc, RwLock, Weak};
 
 use adapter_api::blocking;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Following};
 use adapter_api::reserved::ADOPTION;
 use conf::Storage;
+use parking_lot::Mutex;
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, ReadOptions, Snapshot,
     WriteBatch, WriteOptions,
@@ -20,7 +21,6 @@ use super::faults::Faults;
 use super::geometry::Geometry;
 use crate::embedded::cold::OnMiss;
 use crate::embedded::db::chores::MaintenanceQueue;
-use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::options;
@@ -69,8 +69,8 @@ pub(crate) struct Store {
     own_ids: AtomicBool,
     /// Counts the commits that may have changed a database's id.
     id_changes: AtomicU64,
-    /// Lock order: `commits` before `writing` before `records`.
-    pub(super) commits: CommitLock,
+    /// Runs become visible under this lock. Lock order: `commits` before `writing` before `records`.
+    pub(super) commits: parking_lot::RwLock<()>,
     /// Buffered and cached records, which take precedence over RocksDB.
     pub(super) records: RwLock<RecordCache>,
     /// The buffered rows, which also take precedence.
@@ -80,11 +80,12 @@ pub(crate) struct Store {
     pub(crate) row_cache: RowCache,
     pub(crate) scan_cache: ScanCache,
     pub(super) write_sets: WriteSets,
-    pub(super) chores: MaintenanceQueue,
+    /// The work that commands have requested.
+    pub(crate) chores: MaintenanceQueue,
     pub(super) is_compacting: AtomicBool,
     /// Held while the buffer is sealed, and while what is sealed is written.
-    pub(super) writing: parking_lot::Mutex<()>,
-    pub(super) tombstones: Tombstones,
+    pub(super) writing: Mutex<()>,
+    pub(crate) tombstones: Tombstones,
     pub(super) faults: Faults,
     pub(super) geometry: Geometry,
     /// Declared after `db`, so that the directory is removed once the database is closed.
@@ -170,7 +171,9 @@ impl Store {
         if !staged.is_empty() {
             store.drop_staged(&staged)?;
         }
-        store.set_loading(store.find_adoption().map_err(crate::embedded::error::storage_error)?);
+        let adoption =
+            store.get(None, Family::Meta, &meta_key(ADOPTION), |_| ()).map_err(StorageError::from)?;
+        store.set_loading(adoption.is_some());
         store.load_dirty_log()?;
         Ok(store)
     }
@@ -215,7 +218,7 @@ impl Store {
             following: AtomicU8::new(Following::No as u8),
             own_ids: AtomicBool::new(true),
             id_changes: AtomicU64::new(0),
-            commits: CommitLock::default(),
+            commits: parking_lot::RwLock::default(),
             records: RwLock::new(RecordCache::new(memory / 2)),
             layers: Mutex::default(),
             seal_rows_at: (memory / 8).min(MAX_BUFFERED_ROW_BYTES),
@@ -224,7 +227,7 @@ impl Store {
             write_sets: WriteSets::default(),
             chores: MaintenanceQueue::default(),
             is_compacting: AtomicBool::new(false),
-            writing: parking_lot::Mutex::default(),
+            writing: Mutex::default(),
             tombstones: Tombstones::default(),
             faults: Faults::default(),
             geometry,
@@ -267,18 +270,18 @@ impl Store {
 
     /// The state as of the last commit.
     pub(crate) fn state(&self) -> State {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.lock().clone()
     }
 
     pub(crate) fn set_state(&self, state: State) {
         self.now_ms.store(state.applied.now_ms, Ordering::Release);
         self.own_ids.store(state.databases.has_own_ids(), Ordering::Release);
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.state.lock() = state;
     }
 
     /// Whether the last commit is in [`FORMAT_EXTENDED`].
     pub(crate) fn is_extended(&self) -> bool {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).is_extended
+        self.state.lock().is_extended
     }
 
     /// The clock: the time of the last batch.
@@ -291,7 +294,7 @@ impl Store {
         if self.has_own_ids() {
             return database.into();
         }
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).databases.id(database)
+        self.state.lock().databases.id(database)
     }
 
     /// Whether every database's id equals its number.
@@ -327,10 +330,6 @@ impl Store {
 
     pub(crate) fn set_loading(&self, loading: bool) {
         self.loading.store(loading, Ordering::Release);
-    }
-
-    fn find_adoption(&self) -> Outcome<bool> {
-        Ok(self.get(None, Family::Meta, &meta_key(ADOPTION), |_| ())?.is_some())
     }
 
     /// The dirty log, if changes are tracked.
@@ -593,15 +592,6 @@ impl Store {
         let last = self.cursor(None, family, &beyond, Direction::Backward)?;
         let Some((last, _)) = last.item() else { return Ok(()) };
         self.delete_range(batch, family, &END, &[last, b"\0"].concat())
-    }
-
-    /// The work that commands have requested.
-    pub(crate) fn chores(&self) -> &MaintenanceQueue {
-        &self.chores
-    }
-
-    pub(crate) fn tombstones(&self) -> &Tombstones {
-        &self.tombstones
     }
 }
 

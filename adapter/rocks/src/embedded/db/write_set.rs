@@ -3,7 +3,9 @@
 //! It is derived from the rows and ranges of each commit, so no command can change content without entering it.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_range};
@@ -26,12 +28,12 @@ struct Written {
 impl WriteSet {
     /// Whether a row of this version may have been written or deleted.
     pub(crate) fn contains(&self, version: u64) -> bool {
-        let written = lock(&self.0);
+        let written = self.0.lock();
         written.is_everything || written.versions.contains(&version) || overlaps(&written.ranges, version)
     }
 
     fn add(&self, is_cleared: bool, ranges: &[RangeDeletion], effects: &AllEffects) {
-        let mut written = lock(&self.0);
+        let mut written = self.0.lock();
         if written.is_everything {
             return;
         }
@@ -66,7 +68,7 @@ impl WriteSets {
     /// Adds a commit to every live write set.
     pub(super) fn add(&self, is_cleared: bool, ranges: &[RangeDeletion], effects: &AllEffects) {
         let add = |set: &Arc<WriteSet>| set.add(is_cleared, ranges, effects);
-        lock(&self.0).retain(|set| set.upgrade().inspect(add).is_some());
+        self.0.lock().retain(|set| set.upgrade().inspect(add).is_some());
     }
 }
 
@@ -74,13 +76,9 @@ impl Store {
     /// Starts a write set. Every commit is in it, or in each snapshot that is taken afterwards.
     pub(crate) fn track_writes(&self) -> Arc<WriteSet> {
         let set = Arc::default();
-        lock(&self.write_sets.0).push(Arc::downgrade(&set));
+        self.write_sets.0.lock().push(Arc::downgrade(&set));
         set
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -198,31 +198,6 @@ impl Txn<'_> {
         self.save(to, replaced, Some(record), value.as_value())
     }
 
-    /// Empties the selected database. If no other database has keys, the whole store is cleared. Otherwise a small
-    /// database is deleted key by key, and a large one gets a new id.
-    fn clear_selected(&mut self) -> Outcome<()> {
-        self.forget_last();
-        self.clock_offset.take();
-        let (number, databases) = (self.selected(), &mut self.source.state.databases);
-        let size = databases.size(number);
-        self.source.gathered.changed_all(Some(number));
-        if databases.keys() == size.keys {
-            self.source.gathered.frees_later(size.keys);
-            self.source.clear();
-        } else if size.keys > MAX_SYNC_FLUSH_KEYS {
-            databases.drop_content(number);
-            self.source.gathered.frees_later(size.keys);
-        } else if size.keys > 0 {
-            let id = databases.id(number);
-            // Suppress per-key events: the listeners already get one for the whole database.
-            let gathered = std::mem::take(&mut self.source.gathered);
-            let removed = self.remove_some(id, KeyBuf::new(), usize::MAX);
-            self.source.gathered = gathered;
-            removed?;
-        }
-        Ok(())
-    }
-
     /// Deletes up to `most` keys under an id, starting at the meta key `from`. Returns the key to resume at, or `None`
     /// when finished.
     pub(crate) fn remove_some(&mut self, id: u32, from: KeyBuf, most: usize) -> Outcome<Option<KeyBuf>> {
@@ -364,8 +339,29 @@ impl KeyspaceMut for Txn<'_> {
         Ok(())
     }
 
+    /// Empties the selected database. If no other database has keys, the whole store is cleared. Otherwise a small
+    /// database is deleted key by key, and a large one gets a new id.
     fn clear_database(&mut self) -> Outcome<()> {
-        self.clear_selected()
+        self.forget_last();
+        self.clock_offset.take();
+        let (number, databases) = (self.selected(), &mut self.source.state.databases);
+        let size = databases.size(number);
+        self.source.gathered.changed_all(Some(number));
+        if databases.keys() == size.keys {
+            self.source.gathered.frees_later(size.keys);
+            self.source.clear();
+        } else if size.keys > MAX_SYNC_FLUSH_KEYS {
+            databases.drop_content(number);
+            self.source.gathered.frees_later(size.keys);
+        } else if size.keys > 0 {
+            let id = databases.id(number);
+            // Suppress per-key events: the listeners already get one for the whole database.
+            let gathered = std::mem::take(&mut self.source.gathered);
+            let removed = self.remove_some(id, KeyBuf::new(), usize::MAX);
+            self.source.gathered = gathered;
+            removed?;
+        }
+        Ok(())
     }
 
     fn clear(&mut self) -> Outcome<()> {

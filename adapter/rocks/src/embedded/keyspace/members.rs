@@ -107,7 +107,7 @@ impl<S: Reader> TypedKeyspace<S> {
     ) -> Outcome<Flow> {
         let store = self.source.store();
         if collection.record.could_be_packed() && store.is_extended() {
-            store.chores().request_conversion(key);
+            store.chores.request_conversion(key);
         }
         match collection.packed.as_ref().filter(|_| collection.record.order != Order::Hash) {
             Some(body) => {

@@ -92,7 +92,7 @@ impl Txn<'_> {
         }
         self.pack_within(&mut collection, PackLimit::HALF)?;
         if collection.record.has_score_rows() && self.source.state.is_extended {
-            self.source.store().chores().request_conversion(key);
+            self.source.store().chores.request_conversion(key);
         }
         let Collection { record, packed, .. } = collection;
         let body = packed.as_ref().map_or(NO_VALUE, |body| Value::Inline(body));

@@ -63,10 +63,11 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
                 let (id, key) = split_name(name);
                 // Cache the record, because the visitor reads the key's value next.
                 let record = self.remember_stored(name, bytes)?;
-                match databases.number(id).filter(|_| !record.is_due(self.now_ms)) {
-                    Some(database) => Ok(visit(database, key, &record.meta())),
-                    None => Ok(Flow::Continue(())),
-                }
+                let Some(database) = databases.number(id).filter(|_| !record.is_due(self.now_ms)) else {
+                    return Ok(Flow::Continue(()));
+                };
+                self.source.remote().inspect(|remote| remote.scan_reached(name));
+                Ok(visit(database, key, &record.meta()))
             })
             .map(drop)
     }

@@ -12,7 +12,7 @@ use crate::embedded::db::schema::{Family, KeyBuf, Record};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::damaged;
-use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
+use crate::embedded::offload::remote::{RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
 
 /// A source of stored rows: a view of the store, or a run in progress.
@@ -70,26 +70,12 @@ pub(crate) trait Reader {
     }
 
     /// Where remote values come from; none if all values are inline.
-    fn remote(&self) -> Option<&dyn RemoteValues> {
-        None
-    }
+    fn remote(&self) -> Option<&dyn RemoteValues>;
 
     /// A remote value.
     fn remote_value(&self, place: ValueId, pointer: ValuePointer) -> Outcome<Bytes> {
-        match self.remote() {
-            Some(remote) => remote.value(place, pointer, &|place| self.readahead(place)),
-            None => self.archived(&(place, pointer))?.ok_or_else(|| damaged("a missing value")),
-        }
-    }
-
-    /// The archived copy of a remote value; only for full scans.
-    fn archived(&self, _value: &RemoteValue) -> Outcome<Option<Bytes>> {
-        Ok(None)
-    }
-
-    /// Reads ahead; only for full scans.
-    fn readahead(&self, _place: &ValueId) -> Outcome<Vec<RemoteValue>> {
-        Ok(Vec::new())
+        let remote = self.remote().ok_or_else(|| damaged("a missing value"))?;
+        remote.value(place, pointer, &|_| Ok(Vec::new()))
     }
 
     /// Called for every record before it is used; may stop the command.

@@ -20,7 +20,7 @@ impl<S: Reader> TypedKeyspace<S> {
         let set = self.members(name)?;
         let store = self.source.store();
         if set.as_ref().is_some_and(|set| set.record.has_score_rows()) && store.is_extended() {
-            store.chores().request_conversion(name);
+            store.chores.request_conversion(name);
         }
         Ok(set)
     }

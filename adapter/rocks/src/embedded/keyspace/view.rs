@@ -12,11 +12,12 @@ use std::cell::{Cell, OnceCell};
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
+use bytes::Bytes;
 use rocksdb::Snapshot;
 
 use crate::embedded::cold::retry::until_cached;
 use crate::embedded::cold::{OnMiss, walk};
-use crate::embedded::db::commit_lock::CommitPin;
+use crate::embedded::db::commit::CommitPin;
 use crate::embedded::db::effects::Effect;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::multi_get::ValueVisitor;
@@ -31,9 +32,11 @@ use crate::embedded::db::schema::{
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
+use crate::embedded::error::damaged;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
-use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
+use crate::embedded::offload::remote::{RemoteValues, ValueId};
+use crate::embedded::offload::value_ref::ValuePointer;
 
 /// The longest string whose length [`View::string_len`] reports, in bytes.
 const LONG_STRING: u64 = 256 * 1024;
@@ -294,7 +297,7 @@ impl<'s> StoreReader<'s> {
     /// Visits deadlines in order. The scan starts at the known lower bound and then raises it, so that the tombstones
     /// of expired keys are skipped only once.
     fn scan_deadlines(&self, layers: &Layers, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<Flow> {
-        let tombstones = self.store.tombstones();
+        let tombstones = &self.store.tombstones;
         let known = deadline_key(tombstones.first_deadline(), b"");
         let mut is_first = range.lower <= known;
         let range = KeyRange { lower: range.lower.clone().max(known), upper: range.upper.clone() };
@@ -421,14 +424,19 @@ impl Reader for StoreReader<'_> {
         self.remote
     }
 
-    fn archived(&self, value: &RemoteValue) -> Outcome<Option<bytes::Bytes>> {
-        let Some((snapshot, _)) = self.snapshot()?.filter(|_| self.is_walk()) else { return Ok(None) };
-        Ok(self.store.archived(Some(snapshot), value)?)
-    }
-
-    fn readahead(&self, place: &ValueId) -> Outcome<Vec<RemoteValue>> {
-        let Some((snapshot, _)) = self.snapshot()? else { return Ok(Vec::new()) };
-        Ok(self.store.remote_values_after(snapshot, place)?)
+    /// A full scan reads ahead, or uses the archive if it has no other source.
+    fn remote_value(&self, place: ValueId, pointer: ValuePointer) -> Outcome<Bytes> {
+        if let Some(remote) = self.remote {
+            return remote.value(place, pointer, &|place| {
+                let Some((snapshot, _)) = self.snapshot()? else { return Ok(Vec::new()) };
+                Ok(self.store.remote_values_after(snapshot, place)?)
+            });
+        }
+        let archived = match self.snapshot()?.filter(|_| self.is_walk()) {
+            Some((snapshot, _)) => self.store.archived(Some(snapshot), &(place, pointer))?,
+            None => None,
+        };
+        archived.ok_or_else(|| damaged("a missing value"))
     }
 
     fn check_record(&self, record: &Record) -> Outcome<()> {

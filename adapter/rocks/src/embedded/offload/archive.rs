@@ -7,10 +7,10 @@
 //! cannot be added to an open store at finalization.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, PoisonError};
 
 use adapter_api::error::StorageError;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::{Snapshot, WriteBatch};
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,6 @@ use super::remote::{RemoteValue, ValueId};
 use super::value_ref::ValuePointer;
 use crate::embedded::db::schema::{Family, KeyBuf, join, meta_key, split_point};
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage;
 
 const STATE_KEY: &[u8] = b"archive";
 /// The prefix of archived values. It sorts after all other keys of the family.
@@ -46,7 +45,7 @@ pub(crate) struct Archive {
 impl Archive {
     /// `None` if the store has no archive.
     pub(crate) fn state(&self) -> Option<ArchiveState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.lock().clone()
     }
 
     /// Whether every pointer has its value here. That then stays so.
@@ -55,7 +54,7 @@ impl Archive {
     }
 
     fn set(&self, state: Option<ArchiveState>) {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.state.lock() = state;
     }
 }
 
@@ -117,7 +116,7 @@ impl Additions {
 
 impl Store {
     pub(crate) fn load_archive(&self) -> Result<(), StorageError> {
-        let found = storage(self.get(None, Family::State, STATE_KEY, |bytes| postcard::from_bytes(bytes)))?;
+        let found = self.get(None, Family::State, STATE_KEY, |bytes| postcard::from_bytes(bytes))?;
         let damaged = |error| StorageError::Corrupt(format!("the state of the archive: {error}"));
         self.archive.set(found.transpose().map_err(damaged)?);
         Ok(())
@@ -150,7 +149,7 @@ impl Store {
         snapshot: Option<&Snapshot<'_>>,
         (id, pointer): &RemoteValue,
     ) -> Result<Option<Bytes>, StorageError> {
-        let found = storage(self.get(snapshot, Family::State, &slot_key(id), Bytes::copy_from_slice))?;
+        let found = self.get(snapshot, Family::State, &slot_key(id), Bytes::copy_from_slice)?;
         Ok(found.filter(|value| ValuePointer::of(value) == *pointer))
     }
 

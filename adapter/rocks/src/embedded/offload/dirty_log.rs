@@ -8,10 +8,10 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::StorageError;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::embedded::db::schema::Family;
@@ -273,7 +273,7 @@ impl DirtyLog {
 
     /// The segments waiting to be flushed.
     pub(crate) fn queue(&self) -> MutexGuard<'_, SegmentQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

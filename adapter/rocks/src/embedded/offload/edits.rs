@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use adapter_api::error::{Outcome, StorageError};
 
-use crate::embedded::db::commit_lock::CommitGuard;
+use crate::embedded::db::commit::CommitGuard;
 use crate::embedded::db::entries::{self, Entries};
 use crate::embedded::db::schema::{Family, Record, meta_key, split_member_key};
 use crate::embedded::db::store::Store;

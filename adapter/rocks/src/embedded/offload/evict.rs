@@ -5,7 +5,6 @@ use bytes::Bytes;
 
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage_error;
 use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
@@ -50,7 +49,7 @@ impl Store {
                 }
                 _ => false,
             };
-            edits.replace(key, *family, place, is_it, Value::Remote(*pointer)).map_err(storage_error)?;
+            edits.replace(key, *family, place, is_it, Value::Remote(*pointer))?;
         }
         additions.write(self)?;
         edits.write(&commits)

@@ -13,10 +13,8 @@ use rocksdb::{Snapshot, WriteBatch};
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage_error;
 use crate::embedded::keyspace::members::{Row, rows_of};
 use crate::embedded::offload::dirty_log::{DirtySet, Segment};
-use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::value_ref::{StoredValue, Value};
 use crate::embedded::offload::worker_state::WorkerState;
 
@@ -72,21 +70,18 @@ impl<'s> FlushBatch<'s> {
             key_state(&record, value)
         };
         let found = self.store.get(Some(&self.snapshot), Family::Meta, &meta_key(key), decode);
-        found
-            .and_then(|found| found.transpose())
-            .map(|found| found.unwrap_or(KeyState::Missing))
-            .map_err(storage_error)
+        Ok(found?.transpose()?.unwrap_or(KeyState::Missing))
     }
 
     /// Whether a key has an expiry time.
     pub(crate) fn has_deadline(&self, key: &[u8]) -> Result<bool, StorageError> {
         let Some(stored) = self.stored(Family::Meta, &meta_key(key))? else { return Ok(false) };
-        Ok(Record::decode(&stored).map_err(storage_error)?.0.deadline.is_some())
+        Ok(Record::decode(&stored)?.0.deadline.is_some())
     }
 
     /// A stored value, still encoded.
     pub(crate) fn stored(&self, family: Family, place: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        self.store.get(Some(&self.snapshot), family, place, <[u8]>::to_vec).map_err(storage_error)
+        Ok(self.store.get(Some(&self.snapshot), family, place, <[u8]>::to_vec)?)
     }
 
     /// Visits the rows of a version in order, starting after the row key `after`.
@@ -108,7 +103,7 @@ impl<'s> FlushBatch<'s> {
                 next = Some(place.to_vec());
                 return Ok(Flow::Break(()));
             }
-            keys.push((place.to_vec(), split_meta_key(place).map_err(storage_error)?.1.to_vec()));
+            keys.push((place.to_vec(), split_meta_key(place)?.1.to_vec()));
             Ok(Flow::Continue(()))
         })?;
         Ok((keys, next))
@@ -124,11 +119,6 @@ impl<'s> FlushBatch<'s> {
         }
         Ok(())
     }
-
-    /// The part of a key's content that the remote storage holds.
-    pub(crate) fn placement(&self, key: &[u8]) -> Result<Option<Placement>, StorageError> {
-        self.store.placement(key)
-    }
 }
 
 fn key_state(record: &Record, value: Value<'_>) -> Outcome<KeyState> {
@@ -141,11 +131,6 @@ fn key_state(record: &Record, value: Value<'_>) -> Outcome<KeyState> {
         _ => None,
     };
     Ok(KeyState::Content { kind: record.kind, version, head: record.head, len: record.len, packed })
-}
-
-/// The key of a name's record in the meta family.
-pub(crate) fn place_of_key(key: &[u8]) -> Vec<u8> {
-    meta_key(key).into_vec()
 }
 
 impl Store {

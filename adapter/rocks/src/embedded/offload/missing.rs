@@ -11,7 +11,6 @@ use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, join, meta_key, split_meta_key, version_start};
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::{storage, storage_error};
 use crate::embedded::keyspace::members::{Row, rows_of};
 use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
@@ -44,7 +43,7 @@ pub(crate) struct RemoteCursor {
 }
 
 /// A search for remote values, with the budget it has left.
-struct Search {
+pub(crate) struct Search {
     entries: Vec<RemoteEntry>,
     values: usize,
     bytes: u64,
@@ -56,7 +55,7 @@ impl Search {
         Self { entries: Vec::new(), values, bytes, places }
     }
 
-    fn of_one_round() -> Self {
+    pub(crate) fn of_one_round() -> Self {
         Self::new(ROUND_VALUES, ROUND_BYTES, usize::MAX)
     }
 
@@ -79,7 +78,7 @@ impl Search {
         !self.is_full()
     }
 
-    fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.places == 0 || self.bytes == 0 || self.entries.len() >= self.values
     }
 
@@ -88,46 +87,28 @@ impl Search {
         self.entries.last().filter(|_| self.is_full())?.need.0.in_content()
     }
 
-    fn into_values(self) -> Vec<RemoteValue> {
+    pub(crate) fn into_values(self) -> Vec<RemoteValue> {
         self.entries.into_iter().map(|entry| entry.need).collect()
-    }
-}
-
-/// The remote values of several keys, limited to one fetch round.
-pub(crate) struct Round(Search);
-
-impl Round {
-    pub(crate) fn new() -> Self {
-        Self(Search::of_one_round())
     }
 
     /// Adds the values of a key, or those after `within`. Returns where it has stopped, if the key may have more. The
-    /// round must not be full.
+    /// search must not be full.
     pub(crate) fn add_key(
         &mut self,
         snapshot: &SharedSnapshot,
         key: &[u8],
         within: Option<&Within>,
     ) -> Result<Option<Within>, StorageError> {
-        let (store, rows, place) = (snapshot.store(), snapshot.rows(), meta_key(key));
-        if let Some((content, after)) = within {
-            store.search(rows, content, Some(after), &mut self.0)?;
-        } else if let Some(record) = storage(store.get(Some(rows), Family::Meta, &place, <[u8]>::to_vec))? {
-            store.search_key(rows, &place, &record, &mut self.0)?;
+        let (store, rows) = (snapshot.store(), snapshot.rows());
+        match within {
+            Some((content, after)) => store.search(rows, content, Some(after), self)?,
+            None => store.search_named(rows, key, self)?,
         }
-        Ok(self.0.stopped_within())
+        Ok(self.stopped_within())
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.entries.len()
-    }
-
-    pub(crate) fn is_full(&self) -> bool {
-        self.0.is_full()
-    }
-
-    pub(crate) fn into_values(self) -> Vec<RemoteValue> {
-        self.0.into_values()
+        self.entries.len()
     }
 }
 
@@ -160,7 +141,7 @@ impl Store {
     ) -> impl Iterator<Item = Result<Vec<RemoteValue>, StorageError>> {
         let mut after = None::<Vec<u8>>;
         let mut next = move || {
-            let Some((content, _)) = self.content_of(key).map_err(storage_error)? else {
+            let Some((content, _)) = self.content_of(key)? else {
                 if after.replace(Vec::new()).is_some() {
                     return Ok(Vec::new());
                 }
@@ -218,11 +199,7 @@ impl Store {
             if !found.goes_on() {
                 break;
             }
-            let place = meta_key(key);
-            let record = self.get(Some(&snapshot), Family::Meta, &place, <[u8]>::to_vec);
-            if let Some(record) = record.map_err(storage_error)? {
-                self.search_key(&snapshot, &place, &record, &mut found)?;
-            }
+            self.search_named(&snapshot, key, &mut found)?;
         }
         Ok(found.into_values())
     }
@@ -241,19 +218,39 @@ impl Store {
         snapshot: &Snapshot<'_>,
         from: &RemoteCursor,
     ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
-        let mut found = Search::of_one_round();
+        self.search_from(snapshot, from, Search::of_one_round(), PAGE_KEYS)
+    }
+
+    /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
+    pub(crate) fn remote_values_after(
+        &self,
+        snapshot: &Snapshot<'_>,
+        place: &ValueId,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let from = RemoteCursor { within: place.in_content(), next: join(&[&meta_key(&place.key), &[0]]) };
+        Ok(self.search_from(snapshot, &from, Search::new(4096, 4 << 20, 32 * 1024), usize::MAX)?.0)
+    }
+
+    /// Scans the remote values of all keys until the search is full, or has begun `max_keys` keys.
+    fn search_from(
+        &self,
+        snapshot: &Snapshot<'_>,
+        from: &RemoteCursor,
+        mut found: Search,
+        max_keys: usize,
+    ) -> Result<(Vec<RemoteValue>, Option<RemoteCursor>), StorageError> {
         if let Some((content, after)) = &from.within {
             let version = |record: &[u8]| Record::decode(record).ok()?.0.version;
             let version = self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), version);
             // The rows may belong to another key by now.
-            if version.map_err(storage_error)?.flatten() == Some(content.version) {
+            if version?.flatten() == Some(content.version) {
                 self.search(snapshot, content, Some(after), &mut found)?;
             }
         }
         let mut next = from.next.clone();
         let mut cursor =
             self.cursor(Some(snapshot), Family::Meta, &KeyRange::from(next.clone()), Direction::Forward)?;
-        for _ in 0..PAGE_KEYS {
+        for _ in 0..max_keys {
             let Some((at, record)) = cursor.item().filter(|_| found.goes_on()) else { break };
             self.search_key(snapshot, at, record, &mut found)?;
             next = join(&[at, &[0]]);
@@ -264,27 +261,15 @@ impl Store {
         Ok((found.into_values(), rest))
     }
 
-    /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
-    pub(crate) fn remote_values_after(
+    fn search_named(
         &self,
         snapshot: &Snapshot<'_>,
-        place: &ValueId,
-    ) -> Result<Vec<RemoteValue>, StorageError> {
-        let mut found = Search::new(4096, 4 << 20, 32 * 1024);
-        if let Some((content, at)) = place.in_content() {
-            self.search(snapshot, &content, Some(&at), &mut found)?;
-        }
-        let mut after = meta_key(&place.key);
-        after.push(0);
-        let mut cursor =
-            self.cursor(Some(snapshot), Family::Meta, &KeyRange::from(after), Direction::Forward)?;
-        while let Some((at, record)) = cursor.item()
-            && found.goes_on()
-        {
-            self.search_key(snapshot, at, record, &mut found)?;
-            cursor.advance()?;
-        }
-        Ok(found.into_values())
+        key: &[u8],
+        found: &mut Search,
+    ) -> Result<(), StorageError> {
+        let place = meta_key(key);
+        let record = self.get(Some(snapshot), Family::Meta, &place, <[u8]>::to_vec)?;
+        record.map_or(Ok(()), |record| self.search_key(snapshot, &place, &record, found))
     }
 
     /// Collects the remote values of the key whose record is stored under the meta key `at`.
@@ -295,8 +280,8 @@ impl Store {
         record: &[u8],
         found: &mut Search,
     ) -> Result<(), StorageError> {
-        let (_, key) = split_meta_key(at).map_err(storage_error)?;
-        let (record, value) = Record::decode(record).map_err(storage_error)?;
+        let (_, key) = split_meta_key(at)?;
+        let (record, value) = Record::decode(record)?;
         match (value, record.version) {
             (Value::Remote(pointer), _) => {
                 let place = ValueId { key: Bytes::copy_from_slice(key), part: Part::String };
@@ -319,12 +304,12 @@ impl Store {
         found: &mut Search,
     ) -> Result<(), StorageError> {
         let Some(family) = content.family() else { return Ok(()) };
-        if let Some(rows) = self.packed_rows(snapshot, content).map_err(storage_error)? {
+        if let Some(rows) = self.packed_rows(snapshot, content)? {
             let mut later = rows.iter().filter(|(at, _)| Some(at.as_slice()) > after);
             while let Some((at, stored)) = later.next()
                 && found.goes_on()
             {
-                found.offer(content, at, stored).map_err(storage_error)?;
+                found.offer(content, at, stored)?;
             }
             return Ok(());
         }
@@ -333,7 +318,7 @@ impl Store {
         while let Some((at, stored)) = cursor.item()
             && found.goes_on()
         {
-            found.offer(content, at, stored).map_err(storage_error)?;
+            found.offer(content, at, stored)?;
             cursor.advance()?;
         }
         Ok(())
@@ -367,7 +352,7 @@ impl Store {
                 }
                 is_it
             };
-            edits.replace(&id.key, family, &place, is_it, Value::Inline(value)).map_err(storage_error)?;
+            edits.replace(&id.key, family, &place, is_it, Value::Inline(value))?;
         }
         additions.write_uncounted(self)?;
         edits.write(&commits)

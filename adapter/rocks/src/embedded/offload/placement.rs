@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::embedded::db::schema::{Family, meta_key};
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage_error;
 
 /// The part of a key's content that the remote storage holds. It is never ahead of the local store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +45,7 @@ impl Store {
             postcard::from_bytes(bytes)
                 .map_err(|error| StorageError::Corrupt(format!("the record of an offloaded key: {error}")))
         };
-        self.get(None, Family::Placements, &meta_key(key), decode).map_err(storage_error)?.transpose()
+        self.get(None, Family::Placements, &meta_key(key), decode)?.transpose()
     }
 
     /// Stores or deletes placements, which may include pending operations. They become durable with the next flush

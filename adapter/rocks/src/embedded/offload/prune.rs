@@ -18,7 +18,7 @@ use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_member_key};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::{damaged, storage};
+use crate::embedded::error::damaged;
 
 /// The archive may exceed the live data by one part in this many, and by [`MIN_EXCESS`].
 const EXCESS_DIVISOR: u64 = 4;
@@ -69,7 +69,7 @@ impl Store {
             None => return Ok(Some(0)),
         };
         let mut batch = WriteBatch::default();
-        if storage(self.find_unused(&mut pass, &mut batch))? {
+        if self.find_unused(&mut pass, &mut batch)? {
             return self.write_archive(batch, ArchiveState { pruning: Some(pass), ..state }).map(|()| None);
         }
         // An estimate that is too low must not start one pass after another.

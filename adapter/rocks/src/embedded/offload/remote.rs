@@ -80,15 +80,7 @@ impl ContentId {
             Kind::Hash => Part::Field(self.version, Bytes::copy_from_slice(split_member_key(stored)?.1)),
             Kind::String => Part::Piece(self.version, split_place_key(stored)?),
             Kind::List => Part::Element(self.version, split_place_key(stored)?),
-            Kind::Set
-            | Kind::SortedSet
-            | Kind::Stream
-            | Kind::Json
-            | Kind::VectorSet
-            | Kind::RedisBloom
-            | Kind::ValkeyBloom => {
-                return Err(damaged("a value of a type that has none"));
-            }
+            _ => return Err(damaged("a value of a type that has none")),
         };
         Ok(ValueId { key: self.key.clone(), part })
     }
@@ -117,7 +109,4 @@ pub(crate) trait RemoteValues {
 
     /// Reports the progress of a full scan in hash order.
     fn scan_reached(&self, _key: &[u8]) {}
-
-    /// Reports that a scan needs no more values.
-    fn scan_ended(&self) {}
 }

@@ -3,7 +3,7 @@
 use adapter_api::error::{Outcome, StorageError};
 
 use crate::embedded::db::schema::take_u64;
-use crate::embedded::error::{damaged, storage_error};
+use crate::embedded::error::damaged;
 
 /// A pointer to a remote value. Values with equal pointers are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -127,6 +127,6 @@ impl StoredValue {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        Value::decode(bytes).map(Self::of).map_err(storage_error)
+        Ok(Self::of(Value::decode(bytes)?))
     }
 }

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
-use crate::embedded::error::storage_error;
 
 /// Part of the stored format, so it must not be renamed.
 const WORKER_STATE_KEY: &[u8] = b"carrier";
@@ -68,7 +67,7 @@ impl Store {
             WorkerState::decode(bytes)
                 .map_err(|error| StorageError::Corrupt(format!("the write-behind worker's state: {error}")))
         };
-        let found = self.get(None, Family::State, WORKER_STATE_KEY, decode).map_err(storage_error)?;
+        let found = self.get(None, Family::State, WORKER_STATE_KEY, decode)?;
         found.transpose().map(Option::unwrap_or_default)
     }
 

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::layouts::{NEW, OLD, read, run_of};
 use super::removals::steps;
-use super::{copy_of, setup, wait};
+use super::{crashed, new_adapter, wait};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::schema::{Family, Record, meta_key};
 use crate::embedded::db::store::Store;
@@ -25,8 +25,8 @@ struct Node {
 
 impl Node {
     fn at(version: u16) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        Self { adapter: EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap(), version, dir }
+        let (dir, adapter) = new_adapter();
+        Self { adapter, version, dir }
     }
 
     /// Applies calls in runs of a thousand; returns the last reply.
@@ -223,7 +223,7 @@ fn nothing_is_written_in_the_new_format_before_finalization() {
     let store = node.adapter.store();
     assert!(["h", "s", "z", "l", "x"].iter().all(|key| !record(&store, key).is_extended));
     assert_eq!(store.state().encode()[..4], 2_u32.to_be_bytes());
-    assert_eq!(store.chores().conversion(), None);
+    assert_eq!(store.chores.conversion(), None);
 }
 
 #[test]
@@ -245,8 +245,7 @@ fn a_crash_after_any_slice_of_a_conversion_loses_nothing() {
     node.apply((0..1000).map(|n| format!("ZADD z {} m{n}", n % 300)));
     node.flush();
     // A store of its own, so that no upkeep thread runs ahead.
-    let dir = copy_of(node.dir.path());
-    let store = Store::open(&dir.path().join("1"), &setup()).unwrap();
+    let (dir, store) = crashed(node.dir.path());
     store.keep_files();
     let mut memory = adapter_memory::MemoryKeyspace::new(0);
     memory.set_revision(1);
@@ -265,8 +264,7 @@ fn a_crash_after_any_slice_of_a_conversion_loses_nothing() {
         txn.commit(store.state().applied.position).unwrap();
         let has_more = convert_slice(&store, b"z", 100).unwrap();
         store.flush().unwrap();
-        let crashed = copy_of(dir.path());
-        let after = Store::open(&crashed.path().join("1"), &setup()).unwrap();
+        let (_copy, after) = crashed(dir.path());
         let view = View::fixed(&after, 0);
         assert_eq!(digest_keyspace(&view).unwrap(), digest_keyspace(&memory).unwrap(), "slice {slice}");
         for rank in (0..1000).step_by(50) {

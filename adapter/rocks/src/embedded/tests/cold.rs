@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
-use super::{MIB, position, setup, wait};
+use super::{MIB, new_adapter, position, setup, wait};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::disk::blocks_read;
 use crate::embedded::db::key_range::KeyRange;
@@ -48,8 +48,7 @@ fn own_reads(work: impl FnOnce()) -> u64 {
 
 impl Pair {
     fn filled() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let embedded = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+        let (dir, embedded) = new_adapter();
         let pair = Self { embedded, memory: MemoryAdapter::new(), dir };
         pair.apply(batch((0..ELEMENTS).flat_map(|number| FILL.map(|template| call(template, number)))));
         pair

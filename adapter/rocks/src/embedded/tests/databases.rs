@@ -1,6 +1,5 @@
 //! Multiple databases: the embedded and in-memory storages must give the same replies and hold the same content.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use adapter_api::batch::{Batch, CommandBuffer};
@@ -12,8 +11,9 @@ use adapter_memory::MemoryAdapter;
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tempfile::TempDir;
 
-use super::{position, setup, wait};
+use super::{new_adapter, open, position, wait};
 use crate::embedded::EmbeddedAdapter;
 
 /// Enough keys that a flush of their database gives it another id.
@@ -23,11 +23,13 @@ struct Both {
     memory: MemoryAdapter,
     embedded: EmbeddedAdapter,
     index: u64,
+    dir: TempDir,
 }
 
 impl Both {
-    fn open(dir: &Path) -> Self {
-        Self { memory: MemoryAdapter::new(), embedded: open(dir), index: 0 }
+    fn new() -> Self {
+        let (dir, embedded) = new_adapter();
+        Self { memory: MemoryAdapter::new(), embedded, index: 0, dir }
     }
 
     /// Applies calls, each in its database, as one run.
@@ -77,10 +79,6 @@ impl Both {
     }
 }
 
-fn open(dir: &Path) -> EmbeddedAdapter {
-    EmbeddedAdapter::open(dir, &setup().storage, false).unwrap()
-}
-
 fn words(call: &str) -> Vec<String> {
     call.split(' ').map(str::to_owned).collect()
 }
@@ -117,8 +115,7 @@ fn any_call(rng: &mut StdRng) -> Vec<String> {
 fn both_storages_agree_under_random_database_commands() {
     for seed in 0..12 {
         let mut rng = StdRng::seed_from_u64(seed);
-        let dir = tempfile::tempdir().unwrap();
-        let mut both = Both::open(dir.path());
+        let mut both = Both::new();
         for round in 0..40 {
             let calls: Vec<_> =
                 (0..rng.random_range(1..8)).map(|_| (rng.random_range(0..5), any_call(&mut rng))).collect();
@@ -127,14 +124,13 @@ fn both_storages_agree_under_random_database_commands() {
             if round % 10 == 9 {
                 wait(both.embedded.flush()).unwrap();
                 drop(both.embedded);
-                both.embedded = open(dir.path());
+                both.embedded = open(both.dir.path());
                 both.compare();
             }
         }
         let mut stream = Vec::new();
         both.embedded.snapshot().unwrap().write(Origin::anywhere(), &mut stream).unwrap();
-        let other = tempfile::tempdir().unwrap();
-        let other = open(other.path());
+        let (_dir, other) = new_adapter();
         wait(other.install(Box::new(std::io::Cursor::new(stream)))).unwrap();
         assert_eq!(wait(other.digest()).unwrap(), wait(both.memory.digest()).unwrap());
     }
@@ -142,8 +138,7 @@ fn both_storages_agree_under_random_database_commands() {
 
 #[test]
 fn keys_expire_in_every_database() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut both = Both::open(dir.path());
+    let mut both = Both::new();
     let calls = [(0, words("SET a 1 PX 50")), (3, words("SET a 2 PX 60")), (3, words("SET b 3"))];
     both.apply(1000, &calls);
     assert_eq!(both.read(3, "GET a", 1055), Reply::bulk(b"2"));
@@ -158,14 +153,13 @@ fn keys_expire_in_every_database() {
 
 #[test]
 fn a_flushed_database_is_swept_even_after_a_restart() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut both = Both::open(dir.path());
+    let mut both = Both::new();
     both.apply(1000, &[(0, many()), (2, many()), (2, words("RPUSH l1 a")), (1, words("SET k3 x"))]);
     both.apply(1000, &[(0, words("FLUSHDB")), (2, words("FLUSHDB"))]);
     both.compare();
     wait(both.embedded.flush()).unwrap();
     drop(both.embedded);
-    both.embedded = open(dir.path());
+    both.embedded = open(both.dir.path());
     both.compare();
     let began = Instant::now();
     while !both.embedded.store().state().databases.dropped().is_empty() {
@@ -179,8 +173,7 @@ fn a_flushed_database_is_swept_even_after_a_restart() {
 
 #[test]
 fn a_command_logged_without_a_database_affects_only_database_zero() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut both = Both::open(dir.path());
+    let mut both = Both::new();
     let mut commands = CommandBuffer::default();
     for call in ["SET k 1", "MOVE k 1", "COPY k k DB 1", "FLUSHDB", "SET k 2"] {
         commands.push(&call.split(' ').map(str::as_bytes).collect::<Vec<_>>());
@@ -193,8 +186,7 @@ fn a_command_logged_without_a_database_affects_only_database_zero() {
 
 #[test]
 fn reads_that_share_a_view_each_use_their_own_database() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut both = Both::open(dir.path());
+    let mut both = Both::new();
     both.apply(1000, &[(0, words("SET k 0")), (1, words("SET k 1")), (0, words("SWAPDB 0 1"))]);
     let calls: Vec<_> =
         [0, 1].map(|database| ReadCall { database, args: vec!["GET".into(), "k".into()] }).into();

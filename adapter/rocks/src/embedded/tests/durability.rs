@@ -10,7 +10,7 @@ use adapter_api::snapshot::{Digest, Origin, digest_keyspace};
 use adapter_api::{Adapter, Reply, Run, Snapshot};
 use adapter_memory::MemoryAdapter;
 
-use super::{copy_of, new_store, position, setup, wait};
+use super::{copy_of, crashed, new_adapter, new_store, position, setup, wait};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::data_dir::DataDir;
 use crate::embedded::db::schema::Family;
@@ -53,8 +53,7 @@ fn after_a_crash_the_data_matches_the_stored_position() {
             store.flush().unwrap();
         }
     }
-    let copy = copy_of(dir.path());
-    let after = Store::open(&copy.path().join("1"), &setup()).unwrap();
+    let (_copy, after) = crashed(dir.path());
     assert_eq!(after.state().applied.position, position(20));
     assert_eq!(after.state().applied.now_ms, 1020);
     assert_eq!(digest(&after), digests[20]);
@@ -78,8 +77,7 @@ fn flushes_that_rocksdb_makes_by_itself_keep_all_families_at_one_position() {
         while store.property("rocksdb.num-immutable-mem-table") > 0 {
             std::thread::sleep(std::time::Duration::from_millis(5));
         }
-        let copy = copy_of(dir.path());
-        let after = Store::open(&copy.path().join("1"), &setup()).unwrap();
+        let (_copy, after) = crashed(dir.path());
         met.push(after.state().applied.position.index);
         let (again_dir, again) = new_store();
         (1..=after.state().applied.position.index).for_each(|index| change(&again, index));
@@ -101,8 +99,7 @@ fn a_flush_concurrent_with_writes_captures_one_position() {
             (before + 1..=round * 100).for_each(|index| change(&store, index));
             flushing.join().unwrap().unwrap();
         });
-        let copy = copy_of(dir.path());
-        let after = Store::open(&copy.path().join("1"), &setup()).unwrap();
+        let (_copy, after) = crashed(dir.path());
         let safe = after.state().applied.position.index;
         assert!((before..=round * 100).contains(&safe), "{safe} is safe after {before}");
         let (_again, again) = new_store();
@@ -144,8 +141,7 @@ fn stream() -> (Vec<u8>, Digest) {
 #[test]
 fn a_snapshot_replaces_all_content_and_survives_a_crash_right_after() {
     let (stream, digest) = stream();
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path()).unwrap();
+    let (dir, adapter) = new_adapter();
     change(&adapter.store(), 7);
     let applied = wait(adapter.install(Box::new(io::Cursor::new(stream)))).unwrap();
     assert_eq!((applied.position.clone(), applied.now_ms), (position(30), 1030));
@@ -180,8 +176,7 @@ impl Read for CrashInTheMiddle<'_> {
 #[test]
 fn a_crash_in_the_middle_of_an_install_leaves_the_old_content() {
     let (stream, _) = stream();
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path()).unwrap();
+    let (dir, adapter) = new_adapter();
     change(&adapter.store(), 7);
     let position_7 = wait(adapter.flush()).unwrap();
     let before = wait(adapter.digest()).unwrap();
@@ -199,8 +194,7 @@ fn a_crash_in_the_middle_of_an_install_leaves_the_old_content() {
 #[test]
 fn a_corrupt_or_truncated_stream_is_rejected_and_changes_nothing() {
     let (stream, _) = stream();
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path()).unwrap();
+    let (dir, adapter) = new_adapter();
     change(&adapter.store(), 7);
     let before = wait(adapter.digest()).unwrap();
     let mut flipped = stream.clone();
@@ -217,8 +211,7 @@ fn a_corrupt_or_truncated_stream_is_rejected_and_changes_nothing() {
 #[test]
 fn a_snapshot_is_unaffected_by_later_writes_and_installs() {
     let (other, _) = stream();
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path()).unwrap();
+    let (_dir, adapter) = new_adapter();
     (1..=10).for_each(|index| change(&adapter.store(), index));
     let at_10 = wait(adapter.digest()).unwrap();
     let taken = adapter.snapshot().unwrap();
@@ -298,8 +291,7 @@ fn a_later_format_is_refused() {
 
 #[test]
 fn expired_keys_are_hidden_reported_and_due() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path()).unwrap();
+    let (_dir, adapter) = new_adapter();
     let store = adapter.store();
     let mut txn = Txn::begin(&store, None);
     txn.advance(100);

@@ -2,8 +2,7 @@
 
 use adapter_api::keyspace::{End, Keyspace, KeyspaceMut};
 
-use super::{MIB, copy_of, new_store, position, setup};
-use crate::embedded::db::store::Store;
+use super::{MIB, crashed, new_store, position};
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
 
@@ -80,8 +79,7 @@ fn content_spilled_by_an_uncommitted_run_is_deleted_at_the_next_start() {
     txn.string_put(b"lost", &vec![1; 100_000], None).unwrap();
     drop(txn);
     store.flush().unwrap();
-    let copy = copy_of(dir.path());
-    let store = Store::open(&copy.path().join("1"), &setup()).unwrap();
+    let (_copy, store) = crashed(dir.path());
     let mut txn = Txn::begin(&store, None);
     // The same version, with a hole where the lost content was.
     txn.string_write(b"k", 50_000, b"x").unwrap();

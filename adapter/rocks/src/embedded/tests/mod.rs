@@ -28,14 +28,16 @@ use std::path::Path;
 
 use adapter_api::Position;
 use adapter_api::error::Outcome;
-use adapter_api::keyspace::{KeyspaceMut, Kind};
+use adapter_api::keyspace::{Direction, KeyspaceMut, Kind};
 use conf::Storage;
 use tempfile::TempDir;
 
+use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::effects::Effect;
+use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::AllEffects;
-use crate::embedded::db::schema::{Family, Record, place_key};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, place_key};
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::remote::ContentId;
@@ -57,6 +59,29 @@ pub(crate) fn new_store() -> (TempDir, Store) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::create(&dir.path().join("1"), &setup()).unwrap();
     (dir, store)
+}
+
+fn open(dir: &Path) -> EmbeddedAdapter {
+    EmbeddedAdapter::open(dir, &setup().storage, false).unwrap()
+}
+
+fn new_adapter() -> (TempDir, EmbeddedAdapter) {
+    let dir = tempfile::tempdir().unwrap();
+    let adapter = open(dir.path());
+    (dir, adapter)
+}
+
+/// The store as it would be after a crash, in a copy of its directory.
+fn crashed(dir: &Path) -> (TempDir, Store) {
+    let copy = copy_of(dir);
+    let store = Store::open(&copy.path().join("1"), &setup()).unwrap();
+    (copy, store)
+}
+
+/// The number of rows of a family in RocksDB.
+fn stored_rows(store: &Store, family: Family) -> usize {
+    let mut cursor = store.cursor(None, family, &KeyRange::from(KeyBuf::new()), Direction::Forward).unwrap();
+    std::iter::from_fn(|| cursor.item().is_some().then(|| cursor.advance().unwrap())).count()
 }
 
 /// The values one below, at and one above a threshold.

@@ -9,9 +9,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::{Adapter, ReadCall, Reply, Run};
 use bytes::Bytes;
 
-use super::{copy_of, new_store, position, setup, wait};
-use crate::embedded::EmbeddedAdapter;
-use crate::embedded::keyspace::txn::Txn;
+use super::{commit, crashed, new_adapter, new_store, position, wait};
 use crate::embedded::keyspace::view::View;
 
 fn run(index: u64, commands: &[&[&[u8]]]) -> Run {
@@ -31,8 +29,7 @@ impl Drop for End<'_> {
 
 #[test]
 fn readers_see_runs_atomically_during_buffering_and_flushes() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+    let (_dir, adapter) = new_adapter();
     adapter.store().seal_at(2000);
     let done = AtomicBool::new(false);
     let read = |args: &[&[u8]]| {
@@ -95,8 +92,7 @@ fn readers_see_runs_atomically_during_buffering_and_flushes() {
 
 #[test]
 fn a_few_grouped_reads_do_not_drain_the_buffer() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+    let (_dir, adapter) = new_adapter();
     wait(adapter.apply(run(1, &[&[b"SET", b"a", b"1"], &[b"SET", b"b", b"2"]]))).unwrap();
     let read = |args: &[&'static [u8]]| ReadCall {
         database: 0,
@@ -115,25 +111,17 @@ fn a_few_grouped_reads_do_not_drain_the_buffer() {
 #[test]
 fn a_flush_persists_buffered_records_and_a_clear_deletes_them() {
     let (dir, store) = new_store();
-    let put = |key: &[u8], index| {
-        let mut txn = Txn::begin(&store, None);
-        txn.string_put(key, b"value", None).unwrap();
-        txn.commit(position(index)).unwrap();
-    };
-    put(b"a", 1);
+    let put = |key: &[u8]| commit(&store, |txn| txn.string_put(key, b"value", None));
+    put(b"a");
     assert_eq!(View::fixed(&store, 0).key_count().unwrap(), 1);
-    put(b"b", 2);
+    put(b"b");
     store.flush().unwrap();
-    let copy = copy_of(dir.path());
-    let after = super::Store::open(&copy.path().join("1"), &setup()).unwrap();
+    let (_copy, after) = crashed(dir.path());
     assert_eq!(after.state(), store.state());
     assert_eq!(View::fixed(&after, 0).string(b"b").unwrap().unwrap(), "value");
 
-    put(b"c", 3);
-    let mut txn = Txn::begin(&store, None);
-    txn.clear().unwrap();
-    txn.string_put(b"d", b"value", None).unwrap();
-    txn.commit(position(4)).unwrap();
+    put(b"c");
+    commit(&store, |txn| txn.clear().and_then(|()| txn.string_put(b"d", b"value", None)));
     let mut keys = Vec::new();
     let mut visit = |_, key: &[u8], _: &_| {
         keys.push(key.to_vec());
@@ -145,15 +133,13 @@ fn a_flush_persists_buffered_records_and_a_clear_deletes_them() {
 
 #[test]
 fn overwriting_one_hot_key_still_triggers_flushes() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+    let (dir, adapter) = new_adapter();
     adapter.store().seal_at(10_000);
     for index in 1..=2000 {
         wait(adapter.apply(run(index, &[&[b"SET", b"k", &[b'v'; 100]]]))).unwrap();
     }
     let is_on_disk = || {
-        let copy = copy_of(dir.path());
-        let after = super::Store::open(&copy.path().join("1"), &setup()).unwrap();
+        let (_copy, after) = crashed(dir.path());
         after.state().applied.position.index > 500
     };
     // The flush is asynchronous.
@@ -166,8 +152,7 @@ fn overwriting_one_hot_key_still_triggers_flushes() {
 
 #[test]
 fn a_run_without_changes_advances_the_digest_position() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+    let (_dir, adapter) = new_adapter();
     wait(adapter.apply(run(1, &[&[b"SET", b"k", b"v"]]))).unwrap();
     let (_, digest) = wait(adapter.digest()).unwrap();
     wait(adapter.apply(run(2, &[&[b"DEL", b"missing"]]))).unwrap();

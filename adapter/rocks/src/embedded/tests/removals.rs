@@ -4,7 +4,7 @@ use adapter_api::keyspace::{DatabaseKey, End, Keyspace, KeyspaceMut};
 use rocksdb::WriteBatch;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
-use super::{new_store, position, setup};
+use super::{commit, new_store, setup};
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::{Setup, Store};
 use crate::embedded::keyspace::txn::Txn;
@@ -30,11 +30,11 @@ pub(super) fn steps<T>(work: impl FnOnce() -> T) -> (u64, T) {
     (count, result)
 }
 
-fn run(store: &Store, index: &mut u64, work: impl FnOnce(&mut Txn<'_>)) {
-    let mut txn = Txn::begin(store, None);
-    work(&mut txn);
-    *index += 1;
-    txn.commit(position(*index)).unwrap();
+fn run(store: &Store, work: impl FnOnce(&mut Txn<'_>)) {
+    commit(store, |txn| {
+        work(txn);
+        Ok(())
+    });
 }
 
 fn some_of_each(txn: &mut Txn<'_>, n: u32) {
@@ -53,14 +53,14 @@ fn some_of_each(txn: &mut Txn<'_>, n: u32) {
 #[test]
 fn the_cost_of_a_write_stays_bounded_over_a_thousand_flushalls() {
     let (_dir, store) = new_store();
-    let (mut index, mut most) = (0, 0);
+    let mut most = 0;
     for n in 0..1000 {
         let (walked, ()) = steps(|| {
-            run(&store, &mut index, |txn| some_of_each(txn, n));
-            run(&store, &mut index, |txn| txn.clear().unwrap());
+            run(&store, |txn| some_of_each(txn, n));
+            run(&store, |txn| txn.clear().unwrap());
         });
         most = most.max(walked);
-        let ranges = store.tombstones().most();
+        let ranges = store.tombstones.most();
         assert!(ranges < MAX_RANGE_TOMBSTONES, "{ranges} range tombstones wait after {n} FLUSHALLs");
     }
     // The limit on range tombstones forces flushes, so only recent deletions are skipped. Without it, the last round
@@ -76,26 +76,21 @@ fn the_cost_of_a_write_stays_bounded_over_a_thousand_flushalls() {
 #[test]
 fn flushall_on_an_empty_store_leaves_nothing_behind() {
     let (_dir, store) = new_store();
-    let mut index = 0;
-    run(&store, &mut index, |txn| txn.clear().unwrap());
-    let before = store.tombstones().most();
+    run(&store, |txn| txn.clear().unwrap());
+    let before = store.tombstones.most();
     for _ in 0..50 {
-        run(&store, &mut index, |txn| txn.clear().unwrap());
+        run(&store, |txn| txn.clear().unwrap());
     }
-    assert_eq!(store.tombstones().most(), before);
+    assert_eq!(store.tombstones.most(), before);
 }
 
 #[test]
 fn flushall_removes_what_was_only_buffered_since_the_last_one() {
     let (_dir, store) = new_store();
     for index in 0..4 {
-        let mut txn = Txn::begin(&store, None);
-        txn.string_put(b"key", b"value", None).unwrap();
-        txn.commit(position(2 * index)).unwrap();
+        commit(&store, |txn| txn.string_put(b"key", b"value", None));
         assert!(store.has_buffered());
-        let mut txn = Txn::begin(&store, None);
-        txn.clear().unwrap();
-        txn.commit(position(2 * index + 1)).unwrap();
+        commit(&store, |txn| txn.clear());
         assert_eq!(View::fixed(&store, 0).string(b"key").unwrap(), None, "round {index}");
     }
 }
@@ -121,9 +116,8 @@ fn flushall_removes_keys_that_begin_with_any_bytes() {
 #[test]
 fn removing_and_replacing_small_collections_writes_no_range_tombstones() {
     let (_dir, store) = new_store();
-    let mut index = 0;
     for n in 0..300_u32 {
-        run(&store, &mut index, |txn| {
+        run(&store, |txn| {
             for member in 0..100_u32 {
                 txn.set_put(b"set", &member.to_be_bytes()).unwrap();
                 txn.zset_put(b"zset", &member.to_be_bytes(), f64::from(n)).unwrap();
@@ -131,32 +125,30 @@ fn removing_and_replacing_small_collections_writes_no_range_tombstones() {
                 txn.list_push(b"list", End::Tail, b"element").unwrap();
             }
         });
-        let mut txn = Txn::begin(&store, None);
-        txn.remove(b"set").unwrap();
-        txn.remove(b"zset").unwrap();
-        txn.remove(b"list").unwrap();
-        txn.rename(b"new", b"replaced").unwrap();
-        assert_eq!(txn.source.effect_counts().1, 0);
-        index += 1;
-        txn.commit(position(index)).unwrap();
+        run(&store, |txn| {
+            txn.remove(b"set").unwrap();
+            txn.remove(b"zset").unwrap();
+            txn.remove(b"list").unwrap();
+            txn.rename(b"new", b"replaced").unwrap();
+            assert_eq!(txn.source.effect_counts().1, 0);
+        });
     }
-    let (walked, ()) = steps(|| run(&store, &mut index, |txn| assert!(txn.remove(b"replaced").unwrap())));
+    let (walked, ()) = steps(|| run(&store, |txn| assert!(txn.remove(b"replaced").unwrap())));
     assert!(walked < 500, "{walked} entries were walked over to remove 100");
-    assert_eq!(store.tombstones().most(), 0);
+    assert_eq!(store.tombstones.most(), 0);
 }
 
 #[test]
 fn range_tombstones_stay_bounded_when_large_collections_are_removed() {
     let (_dir, store) = new_store();
-    let mut index = 0;
     for n in 0..300_u32 {
-        run(&store, &mut index, |txn| {
+        run(&store, |txn| {
             for _ in 0..600 {
                 txn.list_push(b"list", End::Tail, b"").unwrap();
             }
         });
-        run(&store, &mut index, |txn| assert!(txn.remove(b"list").unwrap()));
-        let ranges = store.tombstones().most();
+        run(&store, |txn| assert!(txn.remove(b"list").unwrap()));
+        let ranges = store.tombstones.most();
         assert!(ranges < MAX_RANGE_TOMBSTONES, "{ranges} range tombstones wait after {n} lists");
     }
 }
@@ -166,8 +158,7 @@ fn the_expiry_scan_does_not_revisit_old_tombstones() {
     const KEYS: u64 = 20_000;
     const AT_ONCE: usize = 512;
     let (_dir, store) = new_store();
-    let mut index = 0;
-    run(&store, &mut index, |txn| {
+    run(&store, |txn| {
         for n in 1..=KEYS {
             txn.string_put(&n.to_be_bytes(), b"v", Some(n)).unwrap();
         }
@@ -181,7 +172,7 @@ fn the_expiry_scan_does_not_revisit_old_tombstones() {
             break;
         }
         removed += keys.len() as u64;
-        run(&store, &mut index, |txn| {
+        run(&store, |txn| {
             txn.advance(KEYS);
             keys.iter().for_each(|key| assert!(txn.reap(&key.key).unwrap()));
         });
@@ -189,6 +180,6 @@ fn the_expiry_scan_does_not_revisit_old_tombstones() {
     assert_eq!(removed, KEYS);
     assert!(most < 8 * AT_ONCE as u64, "{most} entries were walked over to find {AT_ONCE}");
     // A new deadline below the scanned range must still be found.
-    run(&store, &mut index, |txn| txn.string_put(b"late", b"v", Some(5)).unwrap());
+    run(&store, |txn| txn.string_put(b"late", b"v", Some(5)).unwrap());
     assert_eq!(due(), [DatabaseKey::of_first("late")]);
 }

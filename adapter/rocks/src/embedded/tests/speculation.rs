@@ -4,14 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use adapter_api::batch::{Assembly, Batch, CommandBuffer};
 use adapter_api::events::{Event, EventInterest, Listener};
-use adapter_api::keyspace::Direction;
 use adapter_api::{Adapter, Reply, Run, version};
 use tempfile::TempDir;
 
-use super::{copy_of, position, setup, wait};
+use super::{copy_of, open, position, stored_rows, wait};
 use crate::embedded::EmbeddedAdapter;
-use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Family, KeyBuf};
+use crate::embedded::db::schema::Family;
 use crate::embedded::keyspace::txn::speculative::ADOPTED;
 
 const MANY: usize = 1 << 16;
@@ -58,7 +56,7 @@ struct Node {
 
 impl Node {
     fn open(dir: TempDir) -> Self {
-        let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
+        let adapter = open(dir.path());
         adapter.store().keep_files();
         let heard = Arc::<EventLog>::default();
         adapter.listeners().add(heard.clone());
@@ -101,12 +99,7 @@ impl Node {
     fn rows(&self) -> usize {
         let store = self.adapter.store();
         store.lock_and_drain().unwrap();
-        let count = |family| {
-            let all = KeyRange::from(KeyBuf::new());
-            let mut cursor = store.cursor(None, family, &all, Direction::Forward).unwrap();
-            std::iter::from_fn(|| cursor.item().is_some().then(|| cursor.advance().unwrap())).count()
-        };
-        Family::VERSIONED.into_iter().map(count).sum()
+        Family::VERSIONED.into_iter().map(|family| stored_rows(&store, family)).sum()
     }
 }
 

@@ -4,7 +4,7 @@ use adapter_api::batch::{Assembly, Batch, CommandBuffer};
 use adapter_api::{Adapter, Reply, Run};
 use bytes::Bytes;
 
-use super::{MIB, position, setup, wait};
+use super::{MIB, new_adapter, open, position, stored_rows, wait};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::schema::Family;
 
@@ -61,28 +61,12 @@ fn get(adapter: &EmbeddedAdapter, key: &'static [u8]) -> Option<Bytes> {
 
 /// The number of chunks in the store.
 fn chunks(adapter: &EmbeddedAdapter) -> usize {
-    use crate::embedded::db::key_range::KeyRange;
-    use crate::embedded::db::schema::KeyBuf;
-    use adapter_api::keyspace::Direction;
-    let store = adapter.store();
-    let mut cursor =
-        store.cursor(None, Family::Chunks, &KeyRange::from(KeyBuf::new()), Direction::Forward).unwrap();
-    let mut count = 0;
-    while cursor.item().is_some() {
-        count += 1;
-        cursor.advance().unwrap();
-    }
-    count
-}
-
-fn open(dir: &std::path::Path) -> EmbeddedAdapter {
-    EmbeddedAdapter::open(dir, &setup().storage, false).unwrap()
+    stored_rows(&adapter.store(), Family::Chunks)
 }
 
 #[test]
 fn a_long_value_is_staged_on_arrival_and_claimed_by_its_command() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path());
+    let (dir, adapter) = new_adapter();
     for (index, length) in [(1, 5 * MIB), (2, 5 * MIB + 1), (3, 3 * MIB - 4097)] {
         let value = value(length, index as usize);
         let commands = commands(&[&[b"SET", b"k", &value]]);
@@ -101,8 +85,7 @@ fn a_long_value_is_staged_on_arrival_and_claimed_by_its_command() {
 
 #[test]
 fn several_long_arguments_are_staged_separately_even_if_equal() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path());
+    let (_dir, adapter) = new_adapter();
     let (a, b) = (value(2 * MIB, 1), value(3 * MIB + 5, 2));
     let all = commands(&[
         &[b"MSET", b"a", &a, b"small", b"x", b"b", &b],
@@ -125,8 +108,7 @@ fn several_long_arguments_are_staged_separately_even_if_equal() {
 
 #[test]
 fn a_command_rewrites_a_staged_value_that_flushall_deleted() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path());
+    let (_dir, adapter) = new_adapter();
     let value = value(4 * MIB, 3);
     let set = commands(&[&[b"SET", b"k", &value]]);
     let half = arrive(&adapter, UPLOAD, &set, 2 * MIB);
@@ -158,8 +140,7 @@ fn a_command_rewrites_a_staged_value_that_flushall_deleted() {
 
 #[test]
 fn staged_data_is_deleted_after_an_abandoned_upload_or_a_crash() {
-    let dir = tempfile::tempdir().unwrap();
-    let adapter = open(dir.path());
+    let (dir, adapter) = new_adapter();
     let set = commands(&[&[b"SET", b"k", &value(4 * MIB, 4)]]);
     drop(arrive(&adapter, UPLOAD, &set, 3 * MIB));
     assert!(chunks(&adapter) > 0);
@@ -182,8 +163,7 @@ fn staged_data_is_deleted_after_an_abandoned_upload_or_a_crash() {
 #[test]
 fn a_staged_value_survives_a_flush_by_an_earlier_entry_of_its_run() {
     for flush in ["FLUSHALL", "FLUSHDB"] {
-        let dir = tempfile::tempdir().unwrap();
-        let adapter = open(dir.path());
+        let (_dir, adapter) = new_adapter();
         let value = value(3 * MIB, 5);
         let set = commands(&[&[b"SET", b"k", &value]]);
         let assembly = arrive(&adapter, UPLOAD, &set, set.bytes().len());

@@ -6,7 +6,6 @@ use adapter_api::{Adapter, Claim, Fact, Health};
 
 use super::{KiwiAdapter, MAX_PENDING_CHANGES};
 use crate::kiwi::client::{SAFE_ARGS, SAFE_BYTES};
-use crate::kiwi::compatibility::Capabilities;
 use crate::kiwi::connection_state::ConnectionState;
 
 impl KiwiAdapter {
@@ -51,17 +50,17 @@ impl KiwiAdapter {
     pub(super) fn list_facts(&self) -> Vec<Fact> {
         let connection = self.state();
         let state_name = match connection {
-            ConnectionState::Up(_) if self.control.failures.report().is_some() => "failing",
-            ConnectionState::Up(_) if self.control.paused_for().is_some() => "settling",
+            ConnectionState::Up { .. } if self.control.failures.report().is_some() => "failing",
+            ConnectionState::Up { .. } if self.control.paused_for().is_some() => "settling",
             _ => connection.state(),
         };
         let instances = match connection {
-            ConnectionState::Up(Capabilities { instances: 2.. }) => "several",
-            ConnectionState::Up(_) => "one",
+            ConnectionState::Up { instances: 2.. } => "several",
+            ConnectionState::Up { .. } => "one",
             _ => "unknown",
         };
         let state = self.index.store().worker_state().unwrap_or_default();
-        let (hits, misses, cached) = self.cache.counts();
+        let (hits, misses, cached) = self.fetcher.cache().counts();
         let Health { detail, bytes, .. } = self.health();
         vec![
             Fact::text("address", &*self.config.address),
@@ -72,7 +71,7 @@ impl KiwiAdapter {
             Fact::level("connections_limit", self.config.connections as u64),
             Fact::level("request_arguments_limit", SAFE_ARGS as u64),
             Fact::level("request_bytes_limit", SAFE_BYTES as u64),
-            Fact::level("reply_bytes_limit", self.safe_reply as u64),
+            Fact::level("reply_bytes_limit", self.client.safe_reply() as u64),
             Fact::level("pending_changes", self.pending_changes() as u64),
             Fact::level("pending_changes_limit", MAX_PENDING_CHANGES as u64),
             Fact::count("flushes", state.sequence),

@@ -10,6 +10,6 @@ mod request;
 
 pub(super) use error::RequestError;
 pub(super) use limits::{SAFE_ARGS, SAFE_BYTES};
-pub(super) use pool::{Client, Target};
+pub(super) use pool::Client;
 pub(super) use reply::{bulk, numbers};
 pub(super) use request::{Request, RequestPacker};

@@ -5,11 +5,13 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use adapter_api::blocking;
 use bytes::{Bytes, BytesMut};
+use conf::Storage;
+use parking_lot::Mutex;
 use redis_protocol::resp2::decode::decode_bytes_mut;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -32,31 +34,10 @@ const MAX_REPLY: usize = 64 << 20;
 /// A connection frees its buffer after a longer reply. The pool would otherwise keep one for each connection.
 const MAX_IDLE_BUFFER: usize = 16 << 10;
 
-/// Kiwi's address, credentials and limits.
-#[derive(Clone, Debug)]
-pub(crate) struct Target {
-    pub(crate) address: String,
-    pub(crate) username: String,
-    pub(crate) password: String,
-    pub(crate) connections: usize,
-    pub(crate) timeout: Duration,
-}
-
-impl Target {
-    pub(crate) fn of(config: &conf::Storage) -> Self {
-        Self {
-            address: config.address.clone(),
-            username: config.username.clone(),
-            password: config.password.clone(),
-            connections: config.connections,
-            timeout: config.timeout,
-        }
-    }
-}
-
 /// The pool of connections.
 pub(crate) struct Client {
-    target: Target,
+    /// Kiwi's address, credentials and limits.
+    config: Storage,
     idle: Mutex<Vec<Connection>>,
     permits: Semaphore,
     liveness: Arc<Liveness>,
@@ -69,14 +50,14 @@ struct Connection {
 
 impl Client {
     /// Must be called on a runtime.
-    pub(crate) fn new(target: Target) -> Self {
-        Self { liveness: Liveness::start(), ..Self::unwatched(target) }
+    pub(crate) fn new(config: &Storage) -> Self {
+        Self { liveness: Liveness::start(), ..Self::unwatched(config) }
     }
 
     /// A pool without the timer that detects a hung Kiwi.
-    pub(crate) fn unwatched(target: Target) -> Self {
-        let permits = Semaphore::new(target.connections);
-        Self { target, idle: Mutex::default(), permits, liveness: Arc::default() }
+    pub(crate) fn unwatched(config: &Storage) -> Self {
+        let permits = Semaphore::new(config.connections);
+        Self { config: config.clone(), idle: Mutex::default(), permits, liveness: Arc::default() }
     }
 
     /// Whether Kiwi answers at all.
@@ -95,18 +76,18 @@ impl Client {
     }
 
     fn is_loopback(&self) -> bool {
-        let host = self.target.address.rsplit_once(':').map_or("", |(host, _)| host);
+        let host = self.config.address.rsplit_once(':').map_or("", |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
         host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 
     /// Timeout for one reply.
     pub(crate) fn timeout(&self) -> Duration {
-        self.target.timeout
+        self.config.timeout
     }
 
     pub(crate) fn address(&self) -> &str {
-        &self.target.address
+        &self.config.address
     }
 
     /// Sends requests one after the other on one connection and returns the replies. Stops at the first error.
@@ -114,7 +95,7 @@ impl Client {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
         let _waiting = self.liveness.waiting();
-        let idle = self.idle().pop();
+        let idle = self.idle.lock().pop();
         let mut connection = match idle {
             Some(connection) => connection,
             None => self.connect().await?,
@@ -127,7 +108,7 @@ impl Client {
             }
             replies.push(reply?);
         }
-        self.idle().push(connection);
+        self.idle.lock().push(connection);
         Ok(replies)
     }
 
@@ -167,15 +148,11 @@ impl Client {
 
     /// Closes idle connections: the process they lead to may be gone.
     pub(crate) fn reset(&self) {
-        self.idle().clear();
-    }
-
-    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock().clear();
     }
 
     async fn connect(&self) -> Result<Connection, RequestError> {
-        let address = self.target.address.clone();
+        let address = self.config.address.clone();
         let stream = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -188,7 +165,7 @@ impl Client {
             return Err(RequestError::Connect { address, reason: error.to_string() });
         }
         let mut connection = Connection { stream, input: BytesMut::new() };
-        let Target { username, password, .. } = &self.target;
+        let Storage { username, password, .. } = &self.config;
         let login = match (username.is_empty(), password.is_empty()) {
             (_, true) => return Ok(connection),
             (true, false) => Request::new(&[b"AUTH", password.as_bytes()]),
@@ -213,18 +190,18 @@ impl Client {
         request: Request,
     ) -> Result<BytesFrame, RequestError> {
         let request = request.encode();
-        let reply = match timeout(self.target.timeout, connection.exchange(&request)).await {
+        let reply = match timeout(self.config.timeout, connection.exchange(&request)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(error)) => return Err(self.no_answer(error)),
             Err(_) => return Err(self.no_answer("it timed out")),
         };
         match reply {
             BytesFrame::Error(error) if error.starts_with("NOAUTH") => Err(RequestError::Connect {
-                address: self.target.address.clone(),
+                address: self.config.address.clone(),
                 reason: "it requires a password (NOAUTH); set storage.password".to_owned(),
             }),
             BytesFrame::Error(error) => Err(RequestError::Refused {
-                address: self.target.address.clone(),
+                address: self.config.address.clone(),
                 request: name(&request),
                 error: error.to_string(),
             }),
@@ -234,7 +211,7 @@ impl Client {
 
     /// The error for a request whose outcome is unknown.
     pub(crate) fn no_answer(&self, reason: impl ToString) -> RequestError {
-        RequestError::NoAnswer { address: self.target.address.clone(), reason: reason.to_string() }
+        RequestError::NoAnswer { address: self.config.address.clone(), reason: reason.to_string() }
     }
 }
 

@@ -7,8 +7,6 @@ use super::*;
 use crate::embedded::db::schema::Record;
 use crate::embedded::offload::value_ref::Value;
 use crate::embedded::tests::commit;
-use crate::kiwi::client::Target;
-use crate::kiwi::compatibility::Capabilities;
 use crate::kiwi::import::relay::Relay;
 use crate::kiwi::write_behind::{InlineLimits, Worker};
 
@@ -54,26 +52,17 @@ pub(in crate::kiwi) fn with_worker<T>(
 
 fn unconnected_worker(dir: &std::path::Path) -> Worker {
     let index = Arc::new(EmbeddedAdapter::open_tracked(dir, &Storage::default(), false).unwrap());
-    let (address, username, password, timeout) = Default::default();
-    let client = Arc::new(Client::new(Target { address, username, password, connections: 1, timeout }));
-    let (connection, state) = watch::channel(ConnectionState::Up(Capabilities { instances: 1 }));
-    let (cache, lists) = (Arc::new(ValueCache::new(0)), Arc::<ListLocks>::default());
+    let config = Storage { address: String::new(), cache_size: 0, hurry: false, ..Storage::default() };
+    let (client, lists) = (Arc::new(Client::new(&config)), Arc::<ListLocks>::default());
+    let (connection, state) = watch::channel(ConnectionState::Up { instances: 1 });
     Worker {
-        relay: Arc::new(Relay::new(
-            Client::unwatched(Target::of(&conf::Storage::default())),
-            Duration::ZERO,
-            adapter_api::Claim::Claimed,
-        )),
-        fetcher: Fetcher::new(client.clone(), index.clone(), state, cache.clone(), lists.clone(), false),
+        relay: Arc::new(Relay::new(Client::unwatched(&config), Duration::ZERO, adapter_api::Claim::Claimed)),
+        fetcher: Fetcher::new(client.clone(), index.clone(), state, lists.clone(), &config),
         client,
         index,
-        cache,
         connection,
         lists,
-        work: Arc::default(),
         control: Arc::default(),
-        gate: Default::default(),
-        losses: Default::default(),
         settle_time: Duration::ZERO,
         inline: InlineLimits { keep: 0, reply: usize::MAX },
         is_standalone: false,

@@ -30,7 +30,7 @@ use conf::Storage;
 use relay::Relay;
 use scan::Scanner;
 
-use super::client::{Client, RequestError, Target};
+use super::client::{Client, RequestError};
 use super::compatibility::{self, ProbeError};
 use super::ownership::{self, Ownership};
 use super::write_behind::Control;
@@ -81,7 +81,7 @@ impl ImportSource for KiwiImport {
     async fn hand_over(&self) -> Result<(), ImportError> {
         let state = self.index.store().worker_state()?;
         let (found, _) = ownership::read(&self.client, &state).await.inspect_err(|_| self.client.reset())?;
-        if matches!(found, Ownership::Unmarked(_) | Ownership::Empty) {
+        if matches!(found, Ownership::Unmarked | Ownership::Empty) {
             self.index.flush().await?;
             self.request_refill()?;
             ownership::set_adopted(&self.client, &state).await?;
@@ -110,11 +110,15 @@ impl KiwiImport {
     pub(super) fn new(config: &Storage, index: Arc<EmbeddedAdapter>, control: Arc<Control>) -> Self {
         let is_new =
             index.store().worker_state().is_ok_and(|state| state.sequence == 0 && !state.extra.is_detached);
-        let (claim, pool) = (if is_new { Claim::Unknown } else { Claim::Unchecked }, || {
-            Client::unwatched(Target::of(config))
-        });
-        let relay = Arc::new(Relay::new(pool(), config.settle_time, claim));
-        Self { client: Arc::new(pool()), index, connections: config.connections, control, relay }
+        let claim = if is_new { Claim::Unknown } else { Claim::Unchecked };
+        let relay = Arc::new(Relay::new(Client::unwatched(config), config.settle_time, claim));
+        Self {
+            client: Arc::new(Client::unwatched(config)),
+            index,
+            connections: config.connections,
+            control,
+            relay,
+        }
     }
 
     /// Fails unless Kiwi has data that belongs to no node.
@@ -127,7 +131,7 @@ impl KiwiImport {
         }
         let address = self.client.address();
         match ownership::read(&self.client, &state).await?.0 {
-            Ownership::Unmarked(_) | Ownership::Adopted(_) => {}
+            Ownership::Unmarked | Ownership::Adopted => {}
             Ownership::Empty => {
                 return Err(ImportError::NothingToImport(format!(
                     "{address} is empty: there is nothing to adopt"

@@ -125,11 +125,11 @@ impl NamedReader {
                     continue;
                 };
                 bytes += value.len();
-                self.scanner.note_key();
+                self.scanner.progress.add_key();
                 send(chunks, Op::Piece(key.clone(), 0, value)).await?;
                 strings.push(key);
             }
-            self.scanner.note(bytes);
+            self.scanner.progress.add_bytes(bytes);
             self.group.after_reply(count, bytes, self.scanner.page_bytes(false));
         }
     }

@@ -96,7 +96,7 @@ impl Scanner {
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
         for run in split(content, parts, self.page_bytes(false)) {
-            self.note(size(run));
+            self.progress.add_bytes(size(run));
             send(pieces, piece(content, key.clone(), run.to_vec()).ok_or_else(|| malformed(key))?).await?;
         }
         Ok(())

@@ -4,12 +4,13 @@
 //! a write, or the key is noted again.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter_api::{Claim, ImportError, Relayed, Reply};
 use adapter_commands::command::{self, adoption::LOADING};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::{Notify, RwLock, RwLockWriteGuard};
 use tokio::time::timeout;
@@ -58,14 +59,14 @@ impl Relay {
     }
 
     pub(crate) fn claim(&self) -> Claim {
-        self.state().claim
+        self.state.lock().claim
     }
 
     /// Records what the worker has found. Returns what it must act on.
     pub(in crate::kiwi) fn classify(&self, found: Ownership) -> Ownership {
-        let mut state = self.state();
-        let found = if found == Ownership::Empty && state.is_pinned { Ownership::unmarked() } else { found };
-        if matches!(found, Ownership::Unmarked(_)) {
+        let mut state = self.state.lock();
+        let found = if found == Ownership::Empty && state.is_pinned { Ownership::Unmarked } else { found };
+        if found == Ownership::Unmarked {
             state.claim = Claim::Unowned;
         } else {
             (state.claim, state.is_pinned, state.is_open) = (Claim::Claimed, false, false);
@@ -75,11 +76,11 @@ impl Relay {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.state().is_open
+        self.state.lock().is_open
     }
 
     pub(super) fn open(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.is_open = state.claim == Claim::Unowned;
     }
 
@@ -90,11 +91,11 @@ impl Relay {
 
     /// The held writes, and all later commands, do not run.
     pub(super) fn close(&self, _held: RwLockWriteGuard<'_, ()>) {
-        self.state().is_open = false;
+        self.state.lock().is_open = false;
     }
 
     pub(super) fn begin_notes(&self) -> Result<Notes<'_>, ImportError> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.claim != Claim::Unowned {
             return Err(ImportError::NothingToImport("this node's Kiwi has nothing to adopt".to_owned()));
         }
@@ -133,11 +134,11 @@ impl Relay {
 
     async fn write(self: Arc<Self>, request: Request, keys: Vec<Bytes>) -> Relayed {
         let Ok(_shared) = timeout(HOLD_REPORT, self.writes.read()).await else { return Relayed::Held };
-        if !self.state().begin_write(&keys) {
+        if !self.state.lock().begin_write(&keys) {
             return Relayed::NotRun;
         }
         let outcome = self.outcome(self.client.call(request).await);
-        self.state().end_write(keys, &outcome, Instant::now() + self.settle_time);
+        self.state.lock().end_write(keys, &outcome, Instant::now() + self.settle_time);
         outcome
     }
 
@@ -163,11 +164,7 @@ impl Relay {
     /// Kiwi's process is gone, and its requests and connections with it.
     pub(crate) fn note_exit(&self) {
         self.client.reset();
-        self.state().unsettled.iter_mut().for_each(|(_, until)| *until = Instant::now());
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unsettled.iter_mut().for_each(|(_, until)| *until = Instant::now());
     }
 }
 
@@ -206,28 +203,28 @@ impl State {
 
 impl Notes<'_> {
     pub(super) fn len(&self) -> usize {
-        self.0.state().noted.as_ref().map_or(0, HashSet::len)
+        self.0.state.lock().noted.as_ref().map_or(0, HashSet::len)
     }
 
     pub(super) fn add(&self, key: Bytes) {
-        self.0.state().noted.get_or_insert_default().insert(key);
+        self.0.state.lock().noted.get_or_insert_default().insert(key);
     }
 
     /// Whether a later [`Self::take`] returns this key.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
-        let state = self.0.state();
+        let state = self.0.state.lock();
         let mut sets = state.noted.iter().chain(state.unsettled.iter().map(|(keys, _)| keys));
         state.in_flight.contains_key(key) || sets.any(|keys| keys.contains(key))
     }
 
     /// Whether some keys are withheld from [`Self::take`], because a write may still change them.
     pub(super) fn is_unsettled(&self) -> bool {
-        self.0.state().unsettled.is_some()
+        self.0.state.lock().unsettled.is_some()
     }
 
     /// The keys to copy again.
     pub(super) fn take(&self) -> Vec<Bytes> {
-        let mut state = self.0.state();
+        let mut state = self.0.state.lock();
         let mut keys = state.noted.replace(HashSet::new()).unwrap_or_default();
         keys.extend(
             state
@@ -242,7 +239,7 @@ impl Notes<'_> {
 
 impl Drop for Notes<'_> {
     fn drop(&mut self) {
-        self.0.state().noted = None;
+        self.0.state.lock().noted = None;
     }
 }
 
@@ -260,14 +257,12 @@ fn reply_of(frame: BytesFrame) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kiwi::client::Target;
 
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// It never connects.
     fn open_relay() -> Relay {
-        let [address, username, password] = Default::default();
-        let client = Client::new(Target { address, username, password, connections: 1, timeout: HOUR });
+        let client = Client::new(&conf::Storage { address: String::new(), ..conf::Storage::default() });
         let relay = Relay::new(client, HOUR, Claim::Unowned);
         relay.open();
         relay
@@ -276,8 +271,8 @@ mod tests {
     #[tokio::test]
     async fn a_key_is_covered_from_its_first_write_until_it_is_taken_after_the_last() {
         let (relay, keys) = (open_relay(), vec![Bytes::from_static(b"k")]);
-        let end = |outcome| relay.state().end_write(keys.clone(), &outcome, Instant::now() + HOUR);
-        assert!((0..2).all(|_| relay.state().begin_write(&keys)));
+        let end = |outcome| relay.state.lock().end_write(keys.clone(), &outcome, Instant::now() + HOUR);
+        assert!((0..2).all(|_| relay.state.lock().begin_write(&keys)));
         let notes = relay.begin_notes().unwrap();
         end(Relayed::Reply(Reply::OK));
         assert!(notes.take() == keys && notes.covers(b"k"));
@@ -290,9 +285,9 @@ mod tests {
     #[tokio::test]
     async fn an_empty_kiwi_is_claimed_unless_a_write_was_relayed() {
         let (unused, used) = (open_relay(), open_relay());
-        assert!(used.state().begin_write(&[]));
-        assert_eq!(used.classify(Ownership::Empty), Ownership::unmarked());
+        assert!(used.state.lock().begin_write(&[]));
+        assert_eq!(used.classify(Ownership::Empty), Ownership::Unmarked);
         assert_eq!(unused.classify(Ownership::Empty), Ownership::Empty);
-        assert!(used.is_open() && !unused.state().begin_write(&[]));
+        assert!(used.is_open() && !unused.state.lock().begin_write(&[]));
     }
 }

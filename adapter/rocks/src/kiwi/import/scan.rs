@@ -35,7 +35,7 @@ pub(super) enum ReadError {
 #[derive(Clone)]
 pub(super) struct Scanner {
     client: Arc<Client>,
-    progress: Arc<Progress>,
+    pub(super) progress: Arc<Progress>,
     answer_timeout: Duration,
     large_reply: usize,
     /// Held for a page that takes much memory, or much of Kiwi's time. Kiwi executes one request at a time, so
@@ -120,7 +120,7 @@ impl Scanner {
             Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
-        self.note_key();
+        self.progress.add_key();
         match kind {
             Kind::String => self.string(key, len, pieces).await,
             Kind::VectorSet => self.vectors(key, len, pieces).await,
@@ -147,21 +147,12 @@ impl Scanner {
             let bytes = reply.and_then(|mut page| page.pop()).filter(|_| !pager.is_done());
             let bytes = bytes.ok_or_else(|| changed(key))?;
             for piece in bytes.chunks(safe) {
-                self.note(piece.len());
+                self.progress.add_bytes(piece.len());
                 send(pieces, Op::Piece(key.clone(), start, bytes.slice_ref(piece))).await?;
                 start += piece.len() as u64;
             }
         }
         Ok(())
-    }
-
-    pub(super) fn note_key(&self) {
-        self.progress.add_key();
-    }
-
-    /// Adds to the progress.
-    pub(super) fn note(&self, bytes: usize) {
-        self.progress.add_bytes(bytes);
     }
 }
 

@@ -54,7 +54,7 @@ impl Scanner {
             let reading: JoinSet<_> =
                 names.iter().map(|name| self.clone().element(key.clone(), name.clone())).collect();
             let pairs = reading.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.into_flattened();
-            self.note(pairs.iter().map(Bytes::len).sum());
+            self.progress.add_bytes(pairs.iter().map(Bytes::len).sum());
             send(pieces, Op::Vectors(key.clone(), pairs)).await?;
         }
         Ok(())

@@ -57,7 +57,7 @@ impl LiveCopy<'_> {
             let keys = self.reader.scanner.next_page(&mut pager).await?;
             let metas: Vec<_> = self.read_index(|index| keys.iter().map(|key| index.meta(key)).collect())?;
             for (key, meta) in keys.into_iter().zip(metas) {
-                self.reader.scanner.note_key();
+                self.reader.scanner.progress.add_key();
                 if meta.is_none() && !self.notes.covers(&key) {
                     let left = self.reader.scanner.number("PTTL", &key).await?;
                     self.explain(key, left != -1 && left < EXPIRY_MARGIN_MS as i64)?;

@@ -7,12 +7,10 @@
 //! |---|---|
 //! | [`named`] | the keys that the [planner](crate::planner) names |
 //! | [`dry_run`] | running a write before it is proposed |
-//! | [`neighbors`] | a miss: the rows around it |
-//! | [`key_series`] | a miss: the keys with the next numbers |
+//! | [`neighbors`] | a miss: the rows around it, and the keys that the planner expects next |
 //! | [`warm_up`] | the whole index, after a start |
 
 mod dry_run;
-mod key_series;
 pub(super) mod named;
 mod neighbors;
 pub(super) mod warm_up;
@@ -20,9 +18,7 @@ pub(super) mod warm_up;
 pub(super) use dry_run::DryRuns;
 pub(super) use neighbors::{ClientSeries, ReadAhead};
 
-/// Values read ahead at first, their growth per round, and the most per round.
-const FIRST_WINDOW: u64 = 16;
-const GROWTH: u64 = 8;
+/// The most values read ahead per round.
 const MAX_WINDOW: u64 = 16 * 1024;
 /// Bytes read ahead per round.
 const MAX_BYTES: u64 = 16 << 20;

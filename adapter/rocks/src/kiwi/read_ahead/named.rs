@@ -7,13 +7,13 @@ use adapter_api::keyspace::Kind;
 use adapter_api::usage::Usage;
 use adapter_commands::command::meter::disk;
 
-use super::{FIRST_WINDOW, MAX_BYTES, MAX_WINDOW};
+use super::{MAX_BYTES, MAX_WINDOW};
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::remote::{ContentId, RemoteValue};
 use crate::kiwi::client::{SAFE_ARGS, SAFE_BYTES};
-use crate::planner;
+use crate::planner::{self, FIRST_WINDOW};
 
 /// The first values of every key that the batches may name. A script that fails at a missing value reveals only one key
 /// per attempt.

@@ -1,18 +1,17 @@
-//! Predicts the next misses from the last: the rows around a missing value, and the keys of its [series](super::key_series).
+//! Predicts the next misses from the last: the rows around a missing value, and the keys of its [series](KeySeries).
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use adapter_api::error::StorageError;
+use parking_lot::Mutex;
 
-use super::key_series::KeySeries;
-use super::{FIRST_WINDOW, GROWTH, MAX_BYTES, MAX_WINDOW};
+use super::{MAX_BYTES, MAX_WINDOW};
 use crate::embedded::db::names::{name_of, split_name};
 use crate::embedded::db::schema::place_key;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue};
-use crate::planner::MAX_KEY;
+use crate::planner::{FIRST_WINDOW, GROWTH, KeySeries, MAX_KEY};
 
 /// Rounds of reading ahead in one hash. Its fields are read in any order, so more would be wasted on a large one.
 const HASH_ROUNDS: u32 = 6;
@@ -128,10 +127,9 @@ impl ClientSeries {
         needs: &[RemoteValue],
         cache_bytes: u64,
     ) -> Result<Vec<RemoteValue>, StorageError> {
-        let series = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match CLIENT_SERIES_BYTES.min(cache_bytes / CACHE_PARTS) {
             0 => Ok(Vec::new()),
-            bytes => in_series(store, needs, bytes, |key| series().predict(key, CLIENT_SERIES_WINDOW)),
+            bytes => in_series(store, needs, bytes, |key| self.0.lock().predict(key, CLIENT_SERIES_WINDOW)),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::missing::RemoteCursor;
 
 /// The progress of the work.
+#[derive(Default)]
 pub(super) struct Archiving {
     /// The generation that `cursor` belongs to.
     store: Weak<Store>,
@@ -20,12 +21,6 @@ pub(super) struct Archiving {
     pub(super) turn: Duration,
     /// The last fetch has failed, and that was logged.
     is_failing: bool,
-}
-
-impl Archiving {
-    pub(super) fn new() -> Self {
-        Self { store: Weak::new(), cursor: RemoteCursor::default(), turn: Duration::ZERO, is_failing: false }
-    }
 }
 
 impl Worker {
@@ -75,7 +70,7 @@ impl Worker {
         for (need, value) in found.unwrap_or_default() {
             match value {
                 Some(value) => values.push((need, value)),
-                None => self.losses.note(&need.0),
+                None => self.control.losses.note(&need.0),
             }
         }
         store.add_to_archive(&values)?;

@@ -1,18 +1,24 @@
 //! Coordination between the adapter and the write-behind worker.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter_api::ClusterAccess;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::detach::DetachRequest;
 use super::failures::Failures;
+use crate::kiwi::connection_state::LossReport;
 use crate::kiwi::progress::Progress;
+use crate::kiwi::snapshot_gate::SnapshotGate;
 
 /// The state that the worker shares with the adapter.
 #[derive(Default)]
 pub(crate) struct Control {
+    /// Wakes the worker. Notified of every commit.
+    pub(crate) work: Notify,
     /// The worker must exit.
     pub(crate) stopping: AtomicBool,
     /// The process is about to exit: no change is held back.
@@ -33,43 +39,33 @@ pub(crate) struct Control {
     pub(crate) written_bytes: AtomicU64,
     pub(crate) progress: Arc<Progress>,
     pub(crate) failures: Failures,
-    cluster: Mutex<Option<Arc<dyn ClusterAccess>>>,
+    pub(crate) gate: SnapshotGate,
+    pub(crate) losses: LossReport,
+    /// The cluster, once this node is a member.
+    pub(crate) cluster: Mutex<Option<Arc<dyn ClusterAccess>>>,
+    /// The request to detach that waits for the worker.
+    pub(crate) detach: Mutex<Option<DetachRequest>>,
     paused_until: Mutex<Option<Instant>>,
-    detach: Mutex<Option<DetachRequest>>,
 }
 
 impl Control {
-    /// The cluster, once this node is a member.
     pub(super) fn cluster(&self) -> Option<Arc<dyn ClusterAccess>> {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(crate) fn join(&self, cluster: Arc<dyn ClusterAccess>) {
-        *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = Some(cluster);
+        self.cluster.lock().clone()
     }
 
     /// How long flushing is still paused because an earlier request may yet take effect.
     pub(crate) fn paused_for(&self) -> Option<Duration> {
-        let until = (*self.paused_until())?;
+        let until = (*self.paused_until.lock())?;
         Some(until.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())
     }
 
     /// Whether flushing was paused and has not resumed since.
     pub(super) fn is_unsettled(&self) -> bool {
-        self.paused_until().is_some()
+        self.paused_until.lock().is_some()
     }
 
     /// Pauses flushing for `time`, or resumes it if `time` is `None`.
     pub(super) fn pause(&self, time: Option<Duration>) {
-        *self.paused_until() = time.map(|time| Instant::now() + time);
-    }
-
-    /// The request to detach that waits for the worker.
-    pub(crate) fn detach(&self) -> MutexGuard<'_, Option<DetachRequest>> {
-        self.detach.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn paused_until(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.paused_until.lock() = time.map(|time| Instant::now() + time);
     }
 }

@@ -1,6 +1,6 @@
 //! Consecutive failures to flush. A Kiwi can pass every check of the connection, and still reject the same batch forever.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// From this many failures on, the storage is unhealthy. Any restart of Kiwi can cause one.
 const UNHEALTHY_FROM: u64 = 2;
@@ -11,22 +11,18 @@ pub(crate) struct Failures(Mutex<(u64, String)>);
 
 impl Failures {
     pub(super) fn record(&self, error: String) {
-        let mut failures = self.lock();
+        let mut failures = self.0.lock();
         *failures = (failures.0 + 1, error);
     }
 
     pub(super) fn clear(&self) {
-        self.lock().0 = 0;
+        self.0.lock().0 = 0;
     }
 
     /// A sentence for operators, if flushes keep failing.
     pub(crate) fn report(&self) -> Option<String> {
-        let (count, error) = &*self.lock();
+        let (count, error) = &*self.0.lock();
         (*count >= UNHEALTHY_FROM).then(|| format!("the last {count} flushes have failed: {error}"))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (u64, String)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,7 +6,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 use crate::kiwi::compatibility;
 use crate::kiwi::lineage::Lineage;
-use crate::kiwi::ownership::{self, Ownership};
+use crate::kiwi::ownership::{self, Ownership, UNMARKED};
 use crate::legacy::evicted_values::has_evicted_values;
 
 impl Worker {
@@ -26,7 +26,7 @@ impl Worker {
         let (found, mut lineage) =
             self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
         let found = self.relay.classify(found);
-        let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
+        let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted | Ownership::HalfAdopted);
         // No value on Kiwi is needed after a clear. A crash may still lose the clear, so the markers stay behind
         // until Kiwi is emptied.
         let is_cleared = !state.lost && store.dirty_log().is_some_and(|log| log.queue().is_cleared());
@@ -34,9 +34,8 @@ impl Worker {
             Ownership::Foreign(_) if state.sequence == 0 && self.inherits(lineage.as_ref()) => {
                 self.reclaim(&store)?
             }
-            Ownership::Foreign(reason) | Ownership::Unmarked(reason) => {
-                return Err(self.refuse(&store, will_be_emptied, reason));
-            }
+            Ownership::Foreign(reason) => return Err(self.refuse(&store, will_be_emptied, reason)),
+            Ownership::Unmarked => return Err(self.refuse(&store, will_be_emptied, UNMARKED.to_owned())),
             Ownership::Empty if will_be_emptied || is_cleared => {
                 self.runtime.block_on(ownership::claim(&self.client, &state))?;
             }
@@ -45,7 +44,8 @@ impl Worker {
                 self.runtime.block_on(ownership::clear_adopted(&self.client))?;
                 return self.verify_ownership();
             }
-            Ownership::Ahead(reason) | Ownership::Adopted(reason) => return Err(FlushError::Refused(reason)),
+            Ownership::Ahead(reason) => return Err(FlushError::Refused(reason)),
+            Ownership::Adopted => return Err(FlushError::Refused(UNMARKED.to_owned())),
             Ownership::Behind(_) if is_cleared => {}
             Ownership::Behind(reason) => return Err(self.record_loss(&store, reason)),
             Ownership::Ours | Ownership::Empty if state.lost => {

@@ -69,7 +69,7 @@ impl Worker {
     ) -> Result<Flushed, FlushError> {
         let (began, state) = (Instant::now(), &mut store.worker_state()?);
         // A scan that begins later points to nothing that this batch changes.
-        let scans = self.gate.scans();
+        let scans = self.control.gate.scans();
         let (cleared, keys) = (batch.dirty.cleared, batch.dirty.keys.len());
         if cleared || state.awaits_refill() {
             if !self.save_all(store, &scans)? {
@@ -112,7 +112,7 @@ impl Worker {
         store.set_placements(&plan.placements)?;
 
         for ((id, pointer), value) in plan.values {
-            self.cache.put(id, pointer, value);
+            self.fetcher.cache().put(id, pointer, value);
         }
         state.extra.has_all_values &= plan.flushed.is_empty();
         self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
@@ -189,7 +189,7 @@ impl Worker {
 
     /// The placement of a key. A pending list operation is resolved first, from the list's length on Kiwi.
     fn settled_placement(&self, batch: &FlushBatch<'_>, key: &[u8]) -> Result<Option<Placement>, FlushError> {
-        let placement = match batch.placement(key)? {
+        let placement = match batch.store().placement(key)? {
             Some(placement) if placement.pending_op.is_some() => placement,
             settled => return Ok(settled),
         };
@@ -207,7 +207,7 @@ impl Worker {
         let require = |((id, _), value): (RemoteValue, Option<Bytes>)| match value {
             Some(value) => Ok((id, value)),
             None => {
-                self.losses.note(&id);
+                self.control.losses.note(&id);
                 Err(StorageError::Lost(missing_value_message(&id.key)))
             }
         };

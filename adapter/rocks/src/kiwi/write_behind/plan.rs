@@ -19,11 +19,11 @@ pub(crate) use lists::resolve_pending_op;
 use super::rewrite_budget::RewriteBudget;
 use super::send::Job;
 use crate::embedded::db::names::is_prefixed;
-use crate::embedded::db::schema::{Family, Record};
+use crate::embedded::db::schema::{Family, Record, meta_key};
 use crate::embedded::keyspace::members::Row;
 use crate::embedded::offload::dirty_log::{DirtyParts, DirtySet, SEGMENT_NAMES, moved_marker};
 use crate::embedded::offload::evict::FlushedValue;
-use crate::embedded::offload::flush_batch::{FlushBatch, KeyState, Visit, place_of_key};
+use crate::embedded::offload::flush_batch::{FlushBatch, KeyState, Visit};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::remote::{Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::{StoredValue, ValuePointer};
@@ -233,7 +233,7 @@ impl<'c, 's> Planner<'c, 's> {
             self.sets.push(&[key, &value]);
         }
         self.plan.bytes += key.len() + value.len();
-        self.mark_flushed(key, Part::String, Family::Meta, place_of_key(key), value);
+        self.mark_flushed(key, Part::String, Family::Meta, meta_key(key).into_vec(), value);
     }
 
     /// Records a value that will be on Kiwi after this flush.
@@ -286,10 +286,6 @@ impl Content<'_> {
         }
         Ok(())
     }
-}
-
-fn storage_error(stop: adapter_api::Stop) -> StorageError {
-    adapter_api::error::storage_error(stop)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 
-use adapter_api::error::{StorageError, storage_error};
+use adapter_api::error::StorageError;
 use adapter_api::{ReadCall, Reply};
 use bytes::Bytes;
 
@@ -31,7 +31,7 @@ const STEP_ALLOWANCE: u64 = 3;
 impl Worker {
     /// Repairs the keys that readers have reported.
     pub(super) fn repair_reported(&self, store: &Store) -> Result<(), FlushError> {
-        let (keys, mut damaged) = (self.losses.take(), BTreeSet::new());
+        let (keys, mut damaged) = (self.control.losses.take(), BTreeSet::new());
         // A pending clear has deleted the keys.
         if keys.is_empty() || store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
             return Ok(());
@@ -71,7 +71,8 @@ impl Worker {
             for needs in store.remote_pages(key) {
                 let values = self.recover(store, key, needs?)?;
                 self.index.between_runs(|| store.restore(&values))?;
-                self.cache
+                self.fetcher
+                    .cache()
                     .pin(values.into_iter().map(|((id, pointer), value)| (id, (pointer, value))).collect());
             }
             if self.index.between_runs(|| store.flush_again(key))? {
@@ -102,7 +103,7 @@ impl Worker {
         needs: Vec<RemoteValue>,
     ) -> Result<Vec<(RemoteValue, Bytes)>, StorageError> {
         let found = self.runtime.block_on(self.fetcher.fetch_uncached(needs))?;
-        let list = View::fixed(store, 0).list(key).map_err(storage_error)?;
+        let list = View::fixed(store, 0).list(key)?;
         let spans = list.as_ref().map(|(_, spans)| spans);
         let (id, client_key) = split_name(key);
         let database = store.state().databases.number(id);

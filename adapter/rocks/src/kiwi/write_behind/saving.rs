@@ -3,8 +3,8 @@
 //! takes too long before Kiwi is emptied, a scan that will be retried is canceled.
 
 use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter_api::error::StorageError;
@@ -12,7 +12,7 @@ use adapter_api::error::StorageError;
 use super::worker::Worker;
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
-use crate::embedded::offload::missing::Round;
+use crate::embedded::offload::missing::Search;
 use crate::embedded::offload::remote::RemoteValue;
 use crate::embedded::offload::saved::SavedValues;
 use crate::kiwi::snapshot_gate::{Saving, Scan};
@@ -66,7 +66,7 @@ impl Worker {
             while !scan.is_released() && Instant::now() < until {
                 self.save_round(store, scan, |saver| saver.save_next())?;
             }
-            note_blocking(scan, &mut scan.saving.lock().unwrap_or_else(PoisonError::into_inner));
+            note_blocking(scan, &mut scan.saving.lock());
         }
         Ok(scans.iter().all(|scan| scan.is_released()))
     }
@@ -78,7 +78,7 @@ impl Worker {
         scan: &Scan,
         round: impl FnOnce(&mut Saver<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let saving = &mut *scan.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let saving = &mut *scan.saving.lock();
         let age = scan.began.elapsed();
         let is_possible = can_save(age, store.free_bytes()) && !saving.has_failed;
         let Some(snapshot) = scan.snapshot.get().filter(|_| is_possible) else {
@@ -129,7 +129,8 @@ impl Saver<'_> {
     /// Saves one round from the front of `waiting`. A key with more values goes to the back, so that it delays no others.
     /// A failure changes nothing.
     fn save_keys(&mut self, waiting: &mut VecDeque<&[u8]>) -> Result<(), StorageError> {
-        let (mut round, mut complete, mut unfinished, mut taken) = (Round::new(), Vec::new(), None, 0);
+        let (mut round, mut complete, mut unfinished, mut taken) =
+            (Search::of_one_round(), Vec::new(), None, 0);
         for &key in waiting.iter() {
             taken += 1;
             if self.saved.is_complete(key)? {

@@ -1,10 +1,11 @@
 //! Sending the requests of a flush, so that fetches are not stuck behind them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use adapter_api::failpoint;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -61,7 +62,7 @@ impl Worker {
             let sending = jobs.into_iter().map(|job| Arc::clone(&sender).run(job)).collect();
             sender.join(sending, || failpoint::reached("flush-sending")).await
         })?;
-        let conflicts = std::mem::take(&mut *sender.conflicts.lock().unwrap_or_else(PoisonError::into_inner));
+        let conflicts = std::mem::take(&mut *sender.conflicts.lock());
         if conflicts.is_empty() { Ok(()) } else { Err(FlushError::Conflicts(conflicts)) }
     }
 }
@@ -97,7 +98,7 @@ impl Sender {
         }
         match (self.client.call_all(requests).await, updates) {
             (Err(error), Some(key)) if error.is_conflict() => {
-                self.conflicts.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_vec());
+                self.conflicts.lock().insert(key.to_vec());
                 Ok(())
             }
             (sent, _) => sent.map(drop).inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed)),

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use adapter_api::Claim;
 use adapter_api::error::StorageError;
-use adapter_api::{Adapter, Backoff};
+use adapter_api::{Adapter, Backoff, Claim};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 use super::archiving::Archiving;
 use super::error::FlushError;
@@ -21,13 +20,11 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::dirty_log::SEGMENT_NAMES;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::kiwi::client::{Client, RequestError};
-use crate::kiwi::compatibility::{self, Capabilities};
-use crate::kiwi::connection_state::{ConnectionState, LossReport};
+use crate::kiwi::compatibility;
+use crate::kiwi::connection_state::ConnectionState;
 use crate::kiwi::fetcher::Fetcher;
 use crate::kiwi::import::relay::Relay;
 use crate::kiwi::list_locks::ListLocks;
-use crate::kiwi::snapshot_gate::SnapshotGate;
-use crate::kiwi::value_cache::ValueCache;
 use crate::legacy::evicted_values::RestorePass;
 
 /// The first and the longest delay before reconnecting.
@@ -47,16 +44,11 @@ const THROTTLED_KEY_PAUSE: Duration = Duration::from_micros(100);
 pub(crate) struct Worker {
     pub(crate) client: Arc<Client>,
     pub(crate) index: Arc<EmbeddedAdapter>,
-    pub(crate) cache: Arc<ValueCache>,
     pub(crate) connection: watch::Sender<ConnectionState>,
     pub(crate) lists: Arc<ListLocks>,
     pub(crate) fetcher: Fetcher,
-    /// Notified of every commit.
-    pub(crate) work: Arc<Notify>,
     pub(crate) control: Arc<Control>,
     pub(crate) relay: Arc<Relay>,
-    pub(crate) gate: SnapshotGate,
-    pub(crate) losses: LossReport,
     /// The time after which an unanswered request can no longer take effect on Kiwi.
     pub(crate) settle_time: Duration,
     pub(crate) inline: InlineLimits,
@@ -136,13 +128,6 @@ impl Worker {
         }
     }
 
-    fn report_up(&self, capabilities: Capabilities) {
-        let up = ConnectionState::Up(capabilities);
-        if self.connection.send_replace(up.clone()) != up {
-            tracing::info!(address = self.client.address(), "the storage is connected");
-        }
-    }
-
     /// Whether a detach or a shutdown waits for the pending changes.
     pub(super) fn is_draining(&self) -> bool {
         self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire)
@@ -155,30 +140,31 @@ impl Worker {
     /// Waits for a commit, at most this long. True if there was one.
     fn sleep(&self, time: Duration) -> bool {
         let notified =
-            if self.relay.claim() == Claim::Unowned { &self.relay.worker } else { &self.work }.notified();
+            if self.relay.claim() == Claim::Unowned { &self.relay.worker } else { &self.control.work }
+                .notified();
         self.runtime.block_on(async { tokio::time::timeout(time, notified).await }).is_ok()
     }
 
-    fn connect(&self) -> Result<Capabilities, FlushError> {
+    /// Returns the number of Kiwi's instances.
+    fn connect(&self) -> Result<u16, FlushError> {
         let store = self.index.store();
         let adopted = if self.verify_ownership()? { self.snapshot_adopted(&store)? } else { None };
-        let capabilities = self.runtime.block_on(compatibility::probe(&self.client))?;
-        self.report_up(capabilities);
+        let instances = self.runtime.block_on(compatibility::probe(&self.client))?;
+        let up = ConnectionState::Up { instances };
+        if self.connection.send_replace(up.clone()) != up {
+            tracing::info!(address = self.client.address(), "the storage is connected");
+        }
         adopted.iter().try_for_each(|batch| self.take_over(batch))?;
-        Ok(capabilities)
+        Ok(instances)
     }
 
     /// Connects and keeps flushing. Returns when told to stop, or with the error.
     fn connect_and_flush(&self) -> Result<(), FlushError> {
-        let capabilities = self.connect()?;
-        let mut session = Session {
-            instances: capabilities.instances,
-            budget: RewriteBudget::new(Instant::now()),
-            lineage: None,
-        };
+        let instances = self.connect()?;
+        let mut session = Session { instances, budget: RewriteBudget::new(Instant::now()), lineage: None };
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
-        let (mut verified_at, mut archiving) = (Instant::now(), Archiving::new());
+        let (mut verified_at, mut archiving) = (Instant::now(), Archiving::default());
         let mut delay = None;
         loop {
             let store = self.index.store();
@@ -188,7 +174,7 @@ impl Worker {
             self.repair_reported(&store)?;
             if verified_at.elapsed() >= IDLE_CHECK {
                 self.verify_ownership()?;
-                self.cache.unpin_expired();
+                self.fetcher.cache().unpin_expired();
                 // Not during a refill or with a backlog, when many more evictions follow.
                 if store.dirty_names() < SEGMENT_NAMES && store.worker_state()?.refill.is_none() {
                     self.index.reclaim_evicted();
@@ -254,7 +240,7 @@ impl Worker {
             if self.repair(store, key)? {
                 self.straighten(store, key)?;
             } else if let Some((id, _)) = self.first_lost(store, key)? {
-                self.losses.note(&id);
+                self.control.losses.note(&id);
             }
         }
         std::thread::sleep((THROTTLED_KEY_PAUSE * flushed.throttled as u32).min(longest));

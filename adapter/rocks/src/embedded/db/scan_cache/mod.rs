@@ -14,11 +14,11 @@ mod fill;
 mod part;
 mod rows;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::Flow;
+use parking_lot::{Mutex, MutexGuard};
 use rocksdb::Cache;
 
 use self::accounts::Accounts;
@@ -79,7 +79,7 @@ impl ScanCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, Accounts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

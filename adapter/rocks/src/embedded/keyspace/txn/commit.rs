@@ -30,7 +30,7 @@ impl Overlay<'_> {
             store.set_loading(true);
         }
         store.set_following(following.max(store.following()));
-        store.chores().note_deletes(&pending);
+        store.chores.note_deletes(&pending);
         let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
         let committed = if is_buffered {
             store.buffer(commit)

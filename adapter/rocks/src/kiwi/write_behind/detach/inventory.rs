@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use adapter_api::error::{StorageError, storage_error};
+use adapter_api::error::StorageError;
 use adapter_api::keyspace::{Kind, MAX_DATABASES};
-use adapter_api::snapshot::{ContentSink, KeyHead};
+use adapter_api::snapshot::{ContentSink, Item, KeyHead};
 use adapter_commands::command::vector::records::Record;
 
 use super::vectors::Fit;
@@ -20,10 +20,9 @@ pub(super) struct Export {
     pub(super) deadline: Option<u64>,
 }
 
-/// The key being scanned.
-struct OpenKey {
-    head: KeyHead,
-    key: Vec<u8>,
+/// What the items of one key have shown.
+#[derive(Default)]
+struct Scanned {
     content: KeyContent,
     /// The earliest deadline of its fields.
     field_deadline: Option<u64>,
@@ -31,6 +30,34 @@ struct OpenKey {
     vector_fit: Fit,
     /// The members of a set or a sorted set.
     members: u64,
+}
+
+impl Scanned {
+    fn add(&mut self, kind: Kind, item: Item<'_>) -> Result<(), StorageError> {
+        match item {
+            Item::Chunk(chunk) => self.content.bytes(chunk),
+            Item::Element(element) => self.content.element(element),
+            Item::Member(member) => {
+                self.content.entry(member, b"");
+                self.members += 1;
+            }
+            Item::Scored(member, score) => {
+                self.content.scored(member, score);
+                self.members += 1;
+                self.has_infinite_score |= score.is_infinite();
+            }
+            Item::Field(field, value) => self.content.entry(field, value),
+            Item::TimedField(field, value, deadline) => {
+                self.content.entry(field, value);
+                self.field_deadline = self.field_deadline.into_iter().chain([deadline]).min();
+            }
+            Item::Record(name, record) if kind == Kind::VectorSet => {
+                self.vector_fit = self.vector_fit.max(Fit::of(&Record::decode(name, record)?));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
 }
 
 /// The result of scanning the whole index.
@@ -49,7 +76,8 @@ pub(super) struct Inventory<'p> {
     due_at: HashMap<Vec<u8>, u64>,
     databases: Databases,
     database: u8,
-    open: Option<OpenKey>,
+    /// The key being scanned.
+    open: Option<(KeyHead, Vec<u8>, Scanned)>,
 }
 
 impl<'p> Inventory<'p> {
@@ -73,82 +101,8 @@ impl<'p> Inventory<'p> {
         self.due_at.get(name).is_some_and(|deadline| *deadline <= now_ms)
     }
 
-    fn with_key(&mut self, change: impl FnOnce(&mut OpenKey)) -> Result<(), StorageError> {
-        let open =
-            self.open.as_mut().ok_or_else(|| StorageError::Corrupt("content without a key".to_owned()))?;
-        change(open);
-        Ok(())
-    }
-}
-
-impl ContentSink for Inventory<'_> {
-    fn begin_database(&mut self, database: u8) -> Result<(), StorageError> {
-        self.database = database;
-        Ok(())
-    }
-
-    fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
-        let (key, content) = (key.to_vec(), KeyContent::default());
-        self.open = Some(OpenKey {
-            head: *head,
-            key,
-            content,
-            field_deadline: None,
-            has_infinite_score: false,
-            vector_fit: Fit::Whole,
-            members: 0,
-        });
-        Ok(())
-    }
-
-    fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {
-        self.with_key(|open| open.content.bytes(piece))
-    }
-
-    fn element(&mut self, element: &[u8]) -> Result<(), StorageError> {
-        self.with_key(|open| open.content.element(element))
-    }
-
-    fn member(&mut self, member: &[u8]) -> Result<(), StorageError> {
-        self.with_key(|open| {
-            open.content.entry(member, b"");
-            open.members += 1;
-        })
-    }
-
-    fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
-        self.with_key(|open| {
-            open.content.scored(member, score);
-            open.members += 1;
-            open.has_infinite_score |= score.is_infinite();
-        })
-    }
-
-    fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.with_key(|open| open.content.entry(field, value))
-    }
-
-    fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError> {
-        self.with_key(|open| {
-            open.content.entry(field, value);
-            open.field_deadline = open.field_deadline.into_iter().chain([deadline]).min();
-        })
-    }
-
-    fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError> {
-        if let Some(open) = self.open.as_mut().filter(|open| open.head.kind == Kind::VectorSet) {
-            open.vector_fit =
-                open.vector_fit.max(Fit::of(&Record::decode(name, record).map_err(storage_error)?));
-        }
-        Ok(())
-    }
-
-    fn end_key(&mut self) -> Result<(), StorageError> {
-        let Some(OpenKey { head, key, content, field_deadline, has_infinite_score, vector_fit, members }) =
-            self.open.take()
-        else {
-            return Ok(());
-        };
+    fn add_key(&mut self, head: KeyHead, key: Vec<u8>, scanned: Scanned) {
+        let Scanned { content, field_deadline, has_infinite_score, vector_fit, members } = scanned;
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
         }
@@ -170,6 +124,23 @@ impl ContentSink for Inventory<'_> {
             is_on_kiwi && field_deadline.is_none() && !has_infinite_score && vector_fit == Fit::Whole;
         if !is_whole && self.database < MAX_DATABASES {
             self.exports.push(Export { database: self.database, key, deadline: head.deadline });
+        }
+    }
+}
+
+impl ContentSink for Inventory<'_> {
+    fn put(&mut self, item: Item<'_>) -> Result<(), StorageError> {
+        match (item, &mut self.open) {
+            (Item::Database(database), _) => self.database = database,
+            (Item::Key { head, key }, open) => *open = Some((head, key.to_vec(), Scanned::default())),
+            (Item::EndKey, open) => {
+                if let Some((head, key, scanned)) = open.take() {
+                    self.add_key(head, key, scanned);
+                }
+            }
+            (item, Some((head, _, scanned))) => scanned.add(head.kind, item)?,
+            (Item::End(_), None) => {}
+            (_, None) => return Err(StorageError::Corrupt("content without a key".to_owned())),
         }
         Ok(())
     }

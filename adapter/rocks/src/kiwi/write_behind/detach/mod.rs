@@ -12,12 +12,10 @@ mod vectors;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use adapter_api::DETACHED;
-use adapter_api::Keyspace;
 use adapter_api::clock::unix_ms;
-use adapter_api::error::StorageError;
-use adapter_api::snapshot::{Origin, Version};
-use adapter_api::{Detached, Snapshot, failpoint};
+use adapter_api::error::{StorageError, storage_error};
+use adapter_api::snapshot::{Origin, Version, walk};
+use adapter_api::{DETACHED, Detached, Keyspace, Snapshot, failpoint};
 use bytes::Bytes;
 use inventory::Inventory;
 use tokio::sync::oneshot;
@@ -30,11 +28,9 @@ use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::worker_state::WorkerState;
-use crate::embedded::snapshot::scan_content;
 use crate::kiwi::client::{Request, RequestPacker};
 use crate::kiwi::import::fingerprint;
 use crate::kiwi::snapshot_values::SnapshotValues;
-use adapter_api::error::storage_error;
 
 /// The wait for a run that is being applied.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,19 +38,9 @@ const STILL_WRITTEN: &str = "the data changed while it was verified; stop all wr
 
 /// An operator's request.
 pub(crate) struct DetachRequest {
-    drain_deadline: Instant,
-    export_path: PathBuf,
-    answer: oneshot::Sender<Result<Detached, String>>,
-}
-
-impl DetachRequest {
-    pub(crate) fn new(
-        drain_timeout: Duration,
-        export_path: PathBuf,
-        answer: oneshot::Sender<Result<Detached, String>>,
-    ) -> Self {
-        Self { drain_deadline: Instant::now() + drain_timeout, export_path, answer }
-    }
+    pub(crate) drain_deadline: Instant,
+    pub(crate) export_path: PathBuf,
+    pub(crate) answer: oneshot::Sender<Result<Detached, String>>,
 }
 
 /// What remains to be done to a verified Kiwi.
@@ -68,7 +54,7 @@ struct Verified {
 impl Worker {
     /// Whether a request waits for the drain. One that has waited for too long fails.
     pub(super) fn is_detach_waiting(&self) -> bool {
-        let Some(deadline) = self.control.detach().as_ref().map(|request| request.drain_deadline) else {
+        let Some(deadline) = self.control.detach.lock().as_ref().map(|request| request.drain_deadline) else {
             return false;
         };
         let is_in_time = Instant::now() < deadline;
@@ -84,7 +70,7 @@ impl Worker {
     }
 
     fn answer_detach(&self, result: Result<Detached, String>) {
-        if let Some(request) = self.control.detach().take() {
+        if let Some(request) = self.control.detach.lock().take() {
             // The operator may be gone.
             let _ = request.answer.send(result);
         }
@@ -93,7 +79,7 @@ impl Worker {
     /// Performs the next step of a pending detach once Kiwi is up to date. On success, the connection state becomes
     /// `Refused`.
     pub(super) fn detach(&self, store: &Store) -> Result<(), FlushError> {
-        let values = self.snapshot_values();
+        let values = SnapshotValues::begin(&self.fetcher, &self.control);
         let view = View::fixed(store, 0).with(Some(&values));
         let verified = if store.state().databases.id(0) == 0 {
             self.verify(store, &view, &values).map(Some)
@@ -121,17 +107,13 @@ impl Worker {
         self.refuse(store, true, reason)
     }
 
-    fn snapshot_values(&self) -> SnapshotValues {
-        SnapshotValues::begin(&self.index, &self.fetcher, &self.runtime, &self.gate, &self.losses)
-    }
-
     /// Installs a snapshot of the index over itself. That gives database 0 its plain names, and refills Kiwi.
     fn restore_names(&self, store: &Store) -> Result<(), String> {
         let lock = async { tokio::time::timeout(WRITER_TIMEOUT, self.control.writer.lock()).await };
         let _writer = self.runtime.block_on(lock).map_err(|_| STILL_WRITTEN)?;
         let version = if store.state().is_extended { Version::NEWEST } else { Version::WithRevisions };
-        let values = self.snapshot_values();
-        let snapshot = self.index.take_snapshot(Some(Box::new(move || Box::new(values)))).map_err(text)?;
+        let values = SnapshotValues::begin(&self.fetcher, &self.control);
+        let snapshot = self.index.take_snapshot(Some(Box::new(values))).map_err(text)?;
         let (input, mut output) = std::io::pipe().map_err(text)?;
         std::thread::scope(|scope| {
             let origin = Origin { version, cluster_id: Bytes::new() };
@@ -152,14 +134,14 @@ impl Worker {
         let progress = &self.control.progress;
         let running = progress.begin("it is being detached, step 1 of 3 (reading the index)");
         let mut inventory = Inventory::new(state.databases, progress);
-        scan_content(view, Some(values), &mut inventory).map_err(text)?;
+        walk(view, &mut inventory).map_err(text)?;
         drop(running);
         let _running = progress.begin("it is being detached, step 2 of 3 (comparing)");
         let (found, reserved) =
             self.runtime.block_on(fingerprint::of_kiwi(&self.client, progress)).map_err(text)?;
         let is_equal = found == inventory.fingerprint
             && self.has_all_members(view, &inventory.large_sets).map_err(text)?;
-        let path = self.control.detach().as_ref().map(|request| request.export_path.clone());
+        let path = self.control.detach.lock().as_ref().map(|request| request.export_path.clone());
         let export_path = path.filter(|_| !inventory.exports.is_empty());
         if let Some(path) = &export_path {
             export::write(view, &inventory.exports, path)

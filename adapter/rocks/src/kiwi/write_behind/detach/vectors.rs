@@ -22,8 +22,9 @@ const AT_ONCE: usize = 100;
 const MAX_COMPONENT_BYTES: usize = 72;
 
 /// How much of a vector set Kiwi can hold, from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fit {
+    #[default]
     Whole,
     /// Kiwi has neither attributes nor projections.
     VectorsOnly,

@@ -7,7 +7,7 @@ use adapter_api::keyspace::Kind;
 use adapter_commands::command::number::format_f64;
 
 use super::pipeline::Pipeline;
-use super::{Content, Planner, storage_error};
+use super::{Content, Planner};
 use crate::embedded::db::schema::{CHUNK, Family, decode_score, split_member_key, split_place_key};
 use crate::embedded::offload::dirty_log::DirtyParts;
 use crate::embedded::offload::placement::Placement;
@@ -122,12 +122,12 @@ impl Planner<'_, '_> {
                 let Some(StoredValue::Inline(value)) = stored.map(StoredValue::decode).transpose()? else {
                     return Ok(());
                 };
-                let number = split_place_key(&place).map_err(storage_error)?;
+                let number = split_place_key(&place)?;
                 pipeline.write_piece(number * CHUNK, &value);
                 self.mark_piece_flushed(content, number, place, value);
             }
             Kind::Hash => {
-                let field = split_member_key(&place).map_err(storage_error)?.1.to_vec();
+                let field = split_member_key(&place)?.1.to_vec();
                 match stored.map(StoredValue::decode).transpose()? {
                     None => pipeline.removes.push(&[&field]),
                     Some(StoredValue::Remote) => {}
@@ -143,18 +143,18 @@ impl Planner<'_, '_> {
                 }
             }
             Kind::Set => {
-                let member = split_member_key(&place).map_err(storage_error)?.1;
+                let member = split_member_key(&place)?.1;
                 match stored {
                     None => pipeline.removes.push(&[member]),
                     Some(_) => pipeline.add_to_set(member),
                 }
             }
             Kind::SortedSet => {
-                let member = split_member_key(&place).map_err(storage_error)?.1;
+                let member = split_member_key(&place)?.1;
                 match stored {
                     None => pipeline.removes.push(&[member]),
                     Some(stored) => {
-                        let score = decode_score(stored).map_err(storage_error)?;
+                        let score = decode_score(stored)?;
                         let score = format_f64(score.clamp(-INFINITE_SCORE, INFINITE_SCORE));
                         pipeline.puts.push(&[score.as_bytes(), member]);
                     }

@@ -10,7 +10,7 @@ use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
 use bytes::Bytes;
 
-use super::{Content, InlineLimits, Planner, storage_error};
+use super::{Content, InlineLimits, Planner};
 use crate::embedded::db::schema::{Family, place_key, split_place_key};
 use crate::embedded::offload::dirty_log::DirtyParts;
 use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
@@ -247,7 +247,7 @@ impl Planner<'_, '_> {
         let mut remaining = DirtyParts::new();
         let mut set = 0;
         for (family, place) in parts {
-            let number = split_place_key(&place).map_err(storage_error)?;
+            let number = split_place_key(&place)?;
             let inside = number >= content.head && number - content.head < content.len;
             if family != Family::Elements || family.version_of(&place) != Some(content.version) || !inside {
                 continue;

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use adapter_api::error::StorageError;
 use bytes::Bytes;
 
-use super::{Content, Planner, storage_error};
+use super::{Content, Planner};
 use crate::embedded::db::schema::{CHUNK, Family, place_key, split_place_key};
 use crate::embedded::offload::dirty_log::DirtyParts;
 use crate::embedded::offload::remote::{Part, ValueId};
@@ -27,7 +27,7 @@ impl Planner<'_, '_> {
         let mut changed = BTreeSet::new();
         for (family, place) in &parts {
             if *family == Family::Chunks && family.version_of(place) == Some(content.version) {
-                changed.insert(split_place_key(place).map_err(storage_error)?);
+                changed.insert(split_place_key(place)?);
             }
         }
         // This precedes reading the chunks, which a waiting key would repeat at every flush.
@@ -39,7 +39,7 @@ impl Planner<'_, '_> {
         let mut dirty = BTreeSet::new();
         for number in changed {
             if let Some(stored) = content.row(self.batch, &place_key(content.version, number))?
-                && let Value::Inline(_) = Value::decode(&stored).map_err(storage_error)?
+                && let Value::Inline(_) = Value::decode(&stored)?
             {
                 dirty.insert(number);
             }
@@ -69,7 +69,7 @@ impl Planner<'_, '_> {
         for number in pieces.clone() {
             let place = place_key(content.version, number).into_vec();
             let Some(stored) = content.row(self.batch, &place)? else { continue };
-            match Value::decode(&stored).map_err(storage_error)? {
+            match Value::decode(&stored)? {
                 Value::Remote(pointer) => needs.push((id(number), pointer)),
                 Value::Inline(value) => {
                     values.insert(id(number), Bytes::copy_from_slice(value));

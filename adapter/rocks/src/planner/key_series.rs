@@ -15,12 +15,12 @@ type Pattern = (Vec<u8>, Vec<u8>);
 
 /// For each pattern, the number that was missed last, and the size of the next prediction.
 #[derive(Default)]
-pub(super) struct KeySeries(HashMap<Pattern, (u64, u64)>);
+pub(crate) struct KeySeries(HashMap<Pattern, (u64, u64)>);
 
 impl KeySeries {
     /// Records a missed key. If it is close to the last one of its pattern, returns the keys that follow: at most
     /// `max_window` for each of its numbers.
-    pub(super) fn predict(&mut self, key: &[u8], max_window: u64) -> Vec<Vec<u8>> {
+    pub(crate) fn predict(&mut self, key: &[u8], max_window: u64) -> Vec<Vec<u8>> {
         if self.0.len() >= MAX_PATTERNS {
             self.0.clear();
         }

@@ -1,4 +1,4 @@
-//! Names the data that commands will read, from their arguments alone, so that a storage can load it ahead.
+//! Names the data that commands will read, from their arguments or an earlier miss, so that a storage can load it ahead.
 //!
 //! Every answer is a guess that only fills caches. Commands then read as they always do, so it cannot change a result.
 //!
@@ -9,13 +9,20 @@
 //! | [`Call::value_count`] | Kiwi's adapter, to choose the writes that get a dry run |
 //! | [`Call::possible_keys`] | Kiwi's adapter, once a script has stopped at a missing value twice |
 //! | [`Call::whole_key`] | Kiwi's adapter, to fetch a large key before its command's turn in the log |
+//! | [`KeySeries::predict`] | Kiwi's adapter, after a miss in a command, a run or a client's sequence of commands |
+
+mod key_series;
 
 use adapter_api::batch::Commands;
 use adapter_api::usage::Usage;
 use adapter_commands::command::{self, Group, Spec, attribution, named_data, revision, scripting};
 
 pub(crate) use adapter_commands::command::named_data::Part;
+pub(crate) use key_series::KeySeries;
 
+/// The keys or values that are read ahead at first, and their growth per round.
+pub(crate) const FIRST_WINDOW: u64 = 16;
+pub(crate) const GROWTH: u64 = 8;
 /// Longer arguments are assumed not to be keys.
 pub(crate) const MAX_KEY: usize = 1024;
 /// The value count of a call whose arguments do not limit what it reads.
