@@ -143,7 +143,6 @@ fn decode_body(kind: u8, body: Bytes) -> Result<EntryPayload<crate::TypeConfig>,
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 

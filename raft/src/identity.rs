@@ -300,7 +300,6 @@ fn checksum(identity: &Identity) -> u32 {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a failed test says enough by panicking")]
 mod tests {
     use super::*;
 

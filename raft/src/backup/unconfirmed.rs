@@ -64,7 +64,6 @@ impl Write for Relabelled<'_> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
     use crate::types::LogId;

@@ -176,7 +176,6 @@ async fn race(addresses: &[SocketAddr]) -> io::Result<Socket> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use tokio::net::TcpListener;
 

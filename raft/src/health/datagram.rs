@@ -111,7 +111,6 @@ impl Datagrams {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
     use crate::health::link::Measured;

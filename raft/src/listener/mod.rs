@@ -196,7 +196,6 @@ impl RejectionCounter {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic")]
 mod tests {
     use tokio::io::AsyncReadExt;
 

@@ -175,7 +175,6 @@ fn decode(slot: &[u8]) -> Result<Found, ReadError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

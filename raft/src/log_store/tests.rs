@@ -1,8 +1,6 @@
 //! Crash recovery tests. A crash is simulated by copying the directory of an open log, which is what a new process
 //! would find if this one were killed.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

@@ -285,7 +285,6 @@ pub(super) fn quorum(after: &Voters, alive: &BTreeSet<NodeId>) -> Result<(), NoQ
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -145,7 +145,6 @@ impl Credentials {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
     use crate::voided::decision::Void;

@@ -1,7 +1,5 @@
 //! A mock peer on a loopback port, for testing the client side.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;

@@ -214,7 +214,6 @@ fn get_log_id(body: &mut Bytes) -> Option<LogId> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
     use crate::codec::encode_entry;

@@ -88,7 +88,6 @@ pub(super) fn better_connected(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
     use crate::health::{LinkHealth, LinkState, MemberHealth, MemberState};

@@ -216,7 +216,6 @@ pub(crate) struct ReadIndex {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 

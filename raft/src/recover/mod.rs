@@ -238,7 +238,6 @@ fn on(path: &Path) -> impl FnOnce(io::Error) -> RecoverError + use<> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use std::sync::Arc;
 

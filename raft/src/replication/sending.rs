@@ -69,7 +69,6 @@ impl<T: Send + 'static> Drop for SpawnOnDrop<'_, T> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use std::time::Duration;
 

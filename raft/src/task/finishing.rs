@@ -48,7 +48,6 @@ impl Drop for SpawnOnDrop {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use std::time::Duration;
 

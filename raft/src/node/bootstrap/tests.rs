@@ -1,7 +1,5 @@
 //! Tests of the admission decision.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use super::*;
 use crate::network::message::RequesterInfo;
 use crate::types::Vote;

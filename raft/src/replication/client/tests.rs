@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
-
 use openraft::{CommittedLeaderId, EntryPayload};
 use tokio::net::TcpListener;
 

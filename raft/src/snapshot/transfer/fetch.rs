@@ -243,7 +243,6 @@ fn skip<R: Read>(mut stream: R, bytes: u64) -> io::Result<R> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use adapter::snapshot::{Header, SnapshotWriter};
     use http_body_util::BodyExt;
