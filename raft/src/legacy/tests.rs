@@ -1,7 +1,5 @@
 //! Logs in the old formats, built here from their descriptions. `tests/stored` has logs that the releases wrote.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -146,7 +144,7 @@ async fn segments_continue_the_database_and_override_it() {
         let newer = entries(2, first..=600);
         let mut expected = [entries(1, 0..=first - 1), newer.clone()].concat();
         let upto = expected.drain(..=purged).next_back().unwrap().log_id;
-        let changes = [Change::Truncate(first..11), Change::Append(&newer), Change::Purge { first: 0, upto }];
+        let changes = [Change::Truncate(first), Change::Append(&newer), Change::Purge(upto)];
         segments.write(&changes, true).unwrap();
         assert!(content(old.close().path()).await == expected, "{purged} and {first}");
     }

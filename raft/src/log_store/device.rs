@@ -80,15 +80,10 @@ pub enum Change<'a> {
     Vote(Vote),
     /// Sets the last committed entry.
     Committed(LogId),
-    /// Removes these entries, which are the last ones.
-    Truncate(Range<u64>),
-    /// Removes the first entries.
-    Purge {
-        /// Where the log begins.
-        first: u64,
-        /// The last entry to remove.
-        upto: LogId,
-    },
+    /// Removes the entries from this index on.
+    Truncate(u64),
+    /// Removes the entries up to and including this one.
+    Purge(LogId),
 }
 
 /// Why an operation has failed.

@@ -255,7 +255,7 @@ impl LogStore {
         if log_id.index < first {
             return Ok(());
         }
-        let purged = self.write(|done| Job::Purge { first, upto: log_id, done }).await;
+        let purged = self.write(|done| Job::Purge(log_id, done)).await;
         purged.map_err(|error| StorageIOError::write_log_entry(log_id, error).into())
     }
 
@@ -362,7 +362,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let window = self.shared.window();
             (window.last, window.purged)
         };
-        let Some(end) = last.map(|last| last.index + 1).filter(|end| since < *end) else { return Ok(()) };
+        if last.is_none_or(|last| last.index < since) {
+            return Ok(());
+        }
         let before = match since.checked_sub(1) {
             Some(index) if purged.is_none_or(|purged| purged.index < index) => {
                 self.reader().log_id(index).await?.or(purged)
@@ -372,7 +374,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.counters.truncations.fetch_add(1, Ordering::AcqRel);
         self.shared.change_window(|window| window.truncate(since, before));
         self.shared.timing.truncated(since);
-        let truncated = self.write(|done| Job::Truncate(since..end, done)).await;
+        let truncated = self.write(|done| Job::Truncate(since, done)).await;
         truncated.map_err(|error| StorageIOError::write_log_entry(log_id, error).into())
     }
 

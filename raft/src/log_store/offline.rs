@@ -25,10 +25,7 @@ impl LogStore {
         if reach.end < known.end {
             self.extend_offline(HighWaterMark { vote: known.vote, ..reach })?;
         }
-        let end = self.last_log_id().map_or(0, |last| last.index + 1).max(reach.end);
-        self.shared
-            .disk
-            .write(&[Change::Truncate(reach.end..end), Change::Purge { first: 0, upto: by }], true)?;
+        self.shared.disk.write(&[Change::Truncate(reach.end), Change::Purge(by)], true)?;
         self.extend_offline(HighWaterMark { vote: known.vote, ..reach })
     }
 

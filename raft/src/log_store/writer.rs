@@ -48,16 +48,10 @@ pub(super) enum Job {
     Vote(Vote, Done),
     /// The committed log ID in the window has changed. It is stored with the next write, and nothing waits for it.
     Committed,
-    /// Removes entries from an index to the end (exclusive).
-    Truncate(std::ops::Range<u64>, Done),
-    /// Removes the entries up to and including `upto`.
-    Purge {
-        /// Where the removed entries begin.
-        first: u64,
-        /// The last one removed.
-        upto: LogId,
-        done: Done,
-    },
+    /// Removes the entries from this index on.
+    Truncate(u64, Done),
+    /// Removes the entries up to and including this one.
+    Purge(LogId, Done),
 }
 
 /// The handle of the writer thread. Dropping it writes all queued jobs and joins the thread.
@@ -191,7 +185,7 @@ impl Thread {
             Job::Vote(..) if has_bug(Bug::VoteNotSynced) => false,
             Job::Append { .. } => self.shared.options.durability == Durability::Fsync,
             Job::Committed => false,
-            Job::Vote(..) | Job::Truncate(..) | Job::Purge { .. } => true,
+            Job::Vote(..) | Job::Truncate(..) | Job::Purge(..) => true,
         });
         let began = Instant::now();
         let disk = &*self.shared.disk;
@@ -231,7 +225,7 @@ impl Thread {
                     }
                 }
             }
-            Job::Purge { done, .. } => {
+            Job::Purge(_, done) => {
                 self.shared.disk.keep_spare_files(self.shared.space.room() == Room::Enough);
                 // Readers no longer see the entries, so a failure only delays freeing their space.
                 if result.is_ok()
@@ -298,8 +292,8 @@ fn change(job: &Job) -> Option<Change<'_>> {
         Job::Append { entries, .. } => Some(Change::Append(entries)),
         Job::Vote(vote, _) => Some(Change::Vote(*vote)),
         Job::Committed => None,
-        Job::Truncate(indexes, _) => Some(Change::Truncate(indexes.clone())),
-        Job::Purge { first, upto, .. } => Some(Change::Purge { first: *first, upto: *upto }),
+        Job::Truncate(since, _) => Some(Change::Truncate(*since)),
+        Job::Purge(upto, _) => Some(Change::Purge(*upto)),
     }
 }
 
@@ -311,8 +305,8 @@ fn reached(before: HighWaterMark, job: &Job) -> HighWaterMark {
             HighWaterMark { end, ..before }
         }
         Job::Vote(vote, _) => HighWaterMark { vote: Some(*vote), ..before },
-        Job::Truncate(indexes, _) => HighWaterMark { end: before.end.min(indexes.start), ..before },
-        Job::Purge { upto, .. } => HighWaterMark { end: before.end.max(upto.index + 1), ..before },
+        Job::Truncate(since, _) => HighWaterMark { end: before.end.min(*since), ..before },
+        Job::Purge(upto, _) => HighWaterMark { end: before.end.max(upto.index + 1), ..before },
         Job::Committed => before,
     }
 }

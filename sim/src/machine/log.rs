@@ -169,8 +169,8 @@ impl Device for Log {
                 Change::Append(entries) => entries.iter().for_each(|entry| image.write(encode(entry))),
                 Change::Vote(vote) => image.write(Record::Vote(*vote)),
                 Change::Committed(id) => image.write(Record::Committed(*id)),
-                Change::Truncate(indexes) => image.write(Record::Truncate(indexes.start)),
-                Change::Purge { upto, .. } => image.write(Record::Purge(*upto)),
+                Change::Truncate(since) => image.write(Record::Truncate(*since)),
+                Change::Purge(upto) => image.write(Record::Purge(*upto)),
             }
         }
         image.is_syncing = sync;

@@ -180,14 +180,14 @@ impl Segments {
                 }
                 Change::Vote(vote) => next.vote = Some(*vote),
                 Change::Committed(committed) => next.committed = Some(*committed),
-                Change::Truncate(indexes) if indexes.start < next.end => {
-                    next = self.jump(next, State { end: indexes.start, ..next })?;
+                Change::Truncate(since) if *since < next.end => {
+                    next = self.jump(next, State { end: *since, ..next })?;
                 }
                 Change::Truncate(_) => {}
-                Change::Purge { upto, .. } if upto.index >= next.end => {
+                Change::Purge(upto) if upto.index >= next.end => {
                     next = self.jump(next, State { purged: Some(*upto), end: upto.index + 1, ..next })?;
                 }
-                Change::Purge { upto, .. } => next.purged = Some(*upto),
+                Change::Purge(upto) => next.purged = Some(*upto),
             }
         }
         self.write_record(next)?;
