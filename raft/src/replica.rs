@@ -1,7 +1,7 @@
-//! The handles that nearly every part of a member needs.
+//! This node's replica of the cluster's data, and its connections to the others.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use adapter::Adapter;
 use conf::Live;
@@ -10,27 +10,71 @@ use tokio::sync::watch;
 use crate::applied_metadata::AppliedMetadata;
 use crate::apply::Progress;
 use crate::apply::quarantine::Quarantine;
+use crate::consensus::RaftConsensus;
 use crate::election::leadership::Leadership;
+use crate::election::state::Elections;
+use crate::health::HealthMonitor;
+use crate::integrity::content::Participant;
+use crate::integrity::guarded::Guarded;
 use crate::log_store::LogStore;
+use crate::membership::manager::ConfigChangeManager;
+use crate::membership::transfer::Transfer;
+use crate::network::peers::Peers;
+use crate::network::proxies::Proxies;
+use crate::proposer::Proposer;
+use crate::read::lease::Lease;
+use crate::report::alarms::Alarms;
+use crate::snapshot::store::SnapshotStore;
+use crate::state_machine::machine::Machine;
+use crate::time::log_clock::LogClock;
 use crate::types::{LogId, NodeId, Raft, Vote};
 
-/// This node's replica: its identity, configuration, Raft instance, log and storage.
+/// The handles that the parts of a running member share.
 pub(crate) struct Replica {
     pub(crate) id: NodeId,
     pub(crate) cluster_id: String,
     pub(crate) config: Live,
+    pub(crate) started: Instant,
+
+    // The log and the storage.
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
+    pub(crate) machine: Arc<Machine>,
+    /// The storage behind its quarantine.
+    pub(crate) guarded: Arc<Guarded>,
+    /// `guarded`, for the code that takes any storage.
     pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) progress: watch::Receiver<Progress>,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) participant: Arc<Participant>,
+
+    // Writes and reads.
+    pub(crate) proposer: Arc<Proposer<RaftConsensus>>,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) clock: Arc<LogClock>,
+
+    // Peers, elections and membership.
+    pub(crate) peers: Peers,
+    pub(crate) proxies: Arc<Proxies>,
     pub(crate) leadership: Leadership,
+    pub(crate) elections: Arc<Elections>,
+    pub(crate) transfer: Arc<Transfer<RaftConsensus>>,
+    pub(crate) manager: Arc<ConfigChangeManager>,
+
+    // Monitoring.
+    pub(crate) health: Arc<HealthMonitor>,
+    pub(crate) alarms: Arc<Alarms>,
 }
 
 impl Replica {
     /// The last applied entry.
     pub(crate) fn applied(&self) -> Option<LogId> {
         self.progress.borrow().applied
+    }
+
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.progress.borrow().applied_index()
     }
 
     pub(crate) fn vote(&self) -> Vote {
@@ -44,7 +88,7 @@ impl Replica {
 
     /// Whether an applied entry has removed `node` from the cluster.
     pub(crate) fn has_removed(&self, node: NodeId) -> bool {
-        AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(node))
+        AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|metadata| metadata.has_lost(node))
     }
 
     pub(crate) fn request_timeout(&self) -> Duration {

@@ -11,7 +11,6 @@ use adapter::snapshot::{Digest, Origin};
 use adapter::{Adapter, Batch, CommandBuffer, Location, Position, Run};
 use bytes::Bytes;
 use conf::{Consistency, Live};
-use tokio::sync::OwnedRwLockWriteGuard;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::apply::applying::Applying;
@@ -24,7 +23,7 @@ use crate::disk_space::{DiskSpace, Room};
 use crate::election::leadership::Route;
 use crate::enrollment::standalone_id;
 use crate::error::{ProposeError, ReadError};
-use crate::handle::{AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead};
+use crate::handle::{AdminService, BackupService, DataService, Handle};
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::upkeep;
@@ -132,10 +131,6 @@ impl Consensus for Direct {
 
     fn busy(&self) -> Arc<Applying> {
         Arc::clone(&self.busy)
-    }
-
-    async fn hold_uploads(&self) -> Option<OwnedRwLockWriteGuard<()>> {
-        None
     }
 
     async fn submit(&self, groups: &[CommandBuffer], _: &[Option<Ticket>]) -> Outcome {
@@ -263,16 +258,8 @@ impl DataService for StandaloneService {
         &self.proxies
     }
 
-    fn others(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
     fn ask(&self, _: NodeId, _: Bytes, _: Duration) -> Boxed<'_, Result<Bytes, Unanswered>> {
         Box::pin(std::future::ready(Err(Unanswered::NotSent)))
-    }
-
-    fn lead(&self) -> Lead {
-        Lead::Here
     }
 }
 
@@ -294,16 +281,7 @@ impl AdminService for StandaloneService {
     }
 
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        let node = self.status();
-        let only = MemberStatus {
-            id: node.id,
-            voter: true,
-            raft: String::new(),
-            resp: node.resp.clone(),
-            connected_ms: 0,
-            node: Some(node),
-        };
-        Box::pin(std::future::ready(vec![only]))
+        Box::pin(std::future::ready(vec![MemberStatus::of(self.status(), true)]))
     }
 
     fn health_view(&self) -> HealthView {
@@ -325,32 +303,6 @@ impl AdminService for StandaloneService {
             links: Vec::new(),
             log_time_skew_ms: skews.log,
         }
-    }
-
-    fn publish_metrics(&self) {}
-
-    fn glance(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        self.members()
-    }
-
-    fn change_membership(&self, _: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        no_cluster()
-    }
-
-    fn transfer_leadership(&self, _: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        no_cluster()
-    }
-
-    fn init_cluster(&self, _: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
-        no_cluster()
-    }
-
-    fn join_cluster(&self, _: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
-        no_cluster()
-    }
-
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        no_cluster()
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {
@@ -398,8 +350,4 @@ impl BackupService for StandaloneService {
     fn backups(&self) -> &Backups {
         &self.backups
     }
-}
-
-fn no_cluster<T: Send + 'static>() -> Boxed<'static, Result<T, ChangeError>> {
-    Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
 }

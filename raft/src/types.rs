@@ -156,8 +156,15 @@ pub(crate) fn index_after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }
 
+/// The size of an entry's batch.
+pub(crate) fn batch_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        openraft::EntryPayload::Normal(batch) => batch.raw().len(),
+        openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
+    }
+}
+
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -38,6 +38,10 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied.map_or(0, |applied| applied.index)
+    }
+
     /// Whether the node has yet to apply a cluster version at which it [serves clients](crate::version).
     pub(crate) fn is_loading(&self) -> bool {
         self.version < crate::version::PREVIOUS

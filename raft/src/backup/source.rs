@@ -70,7 +70,7 @@ impl Source {
 
     /// The index of the last applied entry.
     pub fn applied(&self) -> u64 {
-        self.progress.borrow().applied.map_or(0, |applied| applied.index)
+        self.progress.borrow().applied_index()
     }
 
     /// Takes a snapshot of the locally applied state, without contacting other nodes.

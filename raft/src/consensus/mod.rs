@@ -10,10 +10,10 @@ pub(crate) mod silent_peers;
 mod upload;
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use adapter::{Adapter, Batch, CommandBuffer};
+use adapter::{Batch, CommandBuffer};
 use conf::Live;
 use openraft::error::ClientWriteError;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
@@ -22,8 +22,6 @@ use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
 use crate::apply::Progress;
 use crate::apply::applying::{self, Applying};
-use crate::apply::awaited::Awaited;
-use crate::apply::quarantine::Quarantine;
 use crate::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::disk_space::Room;
@@ -37,6 +35,7 @@ use crate::network::pool::CallError;
 use crate::network::{path, wire};
 use crate::proposer::{Consensus, LARGE, Outcome, allowance};
 use crate::read::lease::Lease;
+use crate::state_machine::machine::Machine;
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft, Vote};
@@ -50,23 +49,17 @@ pub(crate) struct RaftConsensus {
     /// Serializes uploads.
     uploading: tokio::sync::Mutex<()>,
     /// Read-locked by every in-flight chunk.
-    pieces: Arc<RwLock<()>>,
+    chunks: Arc<RwLock<()>>,
 }
 
 /// The dependencies of `RaftConsensus`.
 pub(crate) struct ConsensusDeps {
     pub(crate) raft: Raft,
-    pub(crate) adapter: Arc<dyn Adapter>,
-    pub(crate) busy: Arc<Applying>,
-    pub(crate) awaited: Arc<Awaited>,
+    pub(crate) machine: Arc<Machine>,
     pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) log: LogStore,
     pub(crate) lease: Arc<Lease>,
     pub(crate) clock: Arc<LogClock>,
-    /// The number of snapshots received from other leaders. A snapshot may include an entry that its installation
-    /// truncates from the local log.
-    pub(crate) snapshots: Arc<AtomicU64>,
-    pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) config: Live,
 }
 
@@ -77,7 +70,7 @@ impl RaftConsensus {
             means,
             vote: Mutex::default(),
             uploading: tokio::sync::Mutex::default(),
-            pieces: Arc::default(),
+            chunks: Arc::default(),
         }
     }
 
@@ -87,26 +80,26 @@ impl RaftConsensus {
         let mut last = self.vote.lock().unwrap_or_else(PoisonError::into_inner);
         if *last != vote {
             *last = vote;
-            self.means.clock.applied(self.means.adapter.applied().now_ms);
+            self.means.clock.applied(self.means.machine.adapter.applied().now_ms);
         }
         self.means.clock.next_ms()
     }
 
-    /// Proposes a batch after all earlier ones and returns a future for its outcome. `patience` is added to the request
-    /// timeout.
-    async fn begin(&self, batch: Batch, patience: Duration) -> Boxed<'_, Outcome> {
-        let (snapshots, truncations) =
-            (self.means.snapshots.load(Ordering::Acquire), self.means.log.truncations());
-        let awaiting = self.means.awaited.begin(&batch);
+    /// Proposes a batch after all earlier ones and returns a future for its outcome. `extra_time` is added to the
+    /// request timeout.
+    async fn begin(&self, batch: Batch, extra_time: Duration) -> Boxed<'_, Outcome> {
+        let (received, quarantine) = (&self.means.machine.snapshots.taken, &self.means.machine.quarantine);
+        let (snapshots, truncations) = (received.load(Ordering::Acquire), self.means.log.truncations());
+        let awaiting = self.means.machine.awaited.begin(&batch);
         // An error means that openraft's core stopped before it accepted the batch.
         let Ok(answer) = self.means.raft.client_write_ff(batch).await else {
             return Box::pin(std::future::ready(Outcome::NotDone));
         };
-        let patience = self.means.config.load().raft.request_timeout + patience;
+        let limit = self.means.config.load().raft.request_timeout + extra_time;
         Box::pin(async move {
             let _awaiting = awaiting;
-            match self.patiently(patience, answer).await {
-                Ok(Ok(Ok(response))) if self.means.quarantine.may_have_skipped(response.log_id.index) => {
+            match self.await_answer(limit, answer).await {
+                Ok(Ok(Ok(response))) if quarantine.may_have_skipped(response.log_id.index) => {
                     Outcome::Unknown
                 }
                 Ok(Ok(Ok(response))) => {
@@ -115,7 +108,7 @@ impl RaftConsensus {
                 // Truncated for a snapshot that may include the entry: openraft removes all entries not known to be
                 // committed from a log that conflicts with the snapshot.
                 Ok(Ok(Err(ClientWriteError::ForwardToLeader(_))))
-                    if self.means.snapshots.load(Ordering::Acquire) != snapshots =>
+                    if received.load(Ordering::Acquire) != snapshots =>
                 {
                     Outcome::Unknown
                 }
@@ -128,20 +121,20 @@ impl RaftConsensus {
     }
 
     /// Waits for `answer` with a timeout that is extended while the storage applies a long-running command.
-    async fn patiently<T>(&self, patience: Duration, answer: impl Future<Output = T>) -> Result<T, Elapsed> {
-        let (mut answer, mut patience) = (pin!(answer), patience);
+    async fn await_answer<T>(&self, limit: Duration, answer: impl Future<Output = T>) -> Result<T, Elapsed> {
+        let (mut answer, mut limit) = (pin!(answer), limit);
         loop {
-            match timeout(patience, &mut answer).await {
-                Err(_) if self.means.busy.is_long() => patience = applying::PAUSE,
+            match timeout(limit, &mut answer).await {
+                Err(_) if self.means.machine.busy.is_long() => limit = applying::PAUSE,
                 answered => return answered,
             }
         }
     }
 
     /// Sleeps until `deadline`, and then for as long as a long-running command is being applied.
-    async fn patience_ends(&self, deadline: Instant) {
+    async fn sleep_past(&self, deadline: Instant) {
         sleep_until(deadline).await;
-        while self.means.busy.is_long() {
+        while self.means.machine.busy.is_long() {
             sleep(applying::PAUSE).await;
         }
     }
@@ -160,14 +153,14 @@ impl Consensus for RaftConsensus {
             _ if self.means.progress.borrow().is_loading() => Route::Nowhere,
             Route::Here if !majority::is_heard(&self.leadership, &self.means.lease) => Route::Nowhere,
             Route::Here if !self.means.clock.may_propose() => Route::Nowhere,
-            Route::Here if self.means.quarantine.is_suspended() => Route::Nowhere,
+            Route::Here if self.means.machine.quarantine.is_suspended() => Route::Nowhere,
             Route::Here if self.means.log.space().room() == Room::Exhausted => Route::Nowhere,
             route => route,
         }
     }
 
     fn outstanding(&self) -> Option<&Arc<Outstanding>> {
-        Some(&self.means.awaited.outstanding)
+        Some(&self.means.machine.awaited.outstanding)
     }
 
     fn fails_fast(&self) -> bool {
@@ -175,29 +168,29 @@ impl Consensus for RaftConsensus {
     }
 
     fn is_long(&self, commands: &CommandBuffer) -> bool {
-        self.means.adapter.is_long(commands)
+        self.means.machine.adapter.is_long(commands)
     }
 
     fn busy(&self) -> Arc<Applying> {
-        Arc::clone(&self.means.busy)
+        Arc::clone(&self.means.machine.busy)
     }
 
     async fn hold_uploads(&self) -> Option<OwnedRwLockWriteGuard<()>> {
-        Some(Arc::clone(&self.pieces).write_owned().await)
+        Some(Arc::clone(&self.chunks).write_owned().await)
     }
 
     async fn submit(&self, groups: &[CommandBuffer], tickets: &[Option<Ticket>]) -> Outcome {
         let label = encode_label(groups, tickets);
-        let patience = groups.iter().map(allowance).sum();
+        let extra_time = groups.iter().map(allowance).sum();
         let is_large = groups.iter().map(|group| group.bytes().len()).sum::<usize>() > LARGE;
         if is_large || matches!(groups, [alone] if self.is_long(alone)) {
-            return self.upload(groups, label, patience).await;
+            return self.upload(groups, label, extra_time).await;
         }
         let batch = match label {
             Some(label) => Batch::wrapped(&label, self.now_ms(), host::random(), groups),
             None => Batch::new(self.now_ms(), host::random(), groups),
         };
-        self.begin(batch, patience).await.await
+        self.begin(batch, extra_time).await.await
     }
 
     async fn forward(
@@ -214,14 +207,14 @@ impl Consensus for RaftConsensus {
         let Some(pool) = self.leadership.peer(leader) else { return not_done };
         let earlier = deadlines.iter().map(|deadline| last - *deadline);
         let body = wire::encode_groups(until, earlier.zip(groups), encode_label(groups, tickets));
-        let patience = StaleLeaderTimeouts {
+        let timeouts = StaleLeaderTimeouts {
             elsewhere: StaleLeaderTimeouts::AFTER_TRANSFER,
             nowhere: self.leadership.silence(),
         };
         let given_up = async {
             tokio::select! {
-                () = self.leadership.lost(leader, patience) => {}
-                () = self.patience_ends(last) => {}
+                () = self.leadership.lost(leader, timeouts) => {}
+                () = self.sleep_past(last) => {}
             }
         };
         let answers =

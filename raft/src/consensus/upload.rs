@@ -29,15 +29,15 @@ impl RaftConsensus {
         &self,
         groups: &[CommandBuffer],
         label: Option<Vec<u8>>,
-        patience: Duration,
+        extra_time: Duration,
     ) -> Outcome {
         let _turn = self.uploading.lock().await;
         let total = groups.iter().map(|group| group.bytes().len() as u64).sum();
         let count = groups.iter().map(CommandBuffer::count).sum();
         let (upload, mut offset, mut in_flight) = (host::random(), 0, VecDeque::new());
-        let pieces = groups.iter().flat_map(|group| group.bytes().chunks(CHUNK_BYTES));
-        for piece in pieces.map(Some).chain([None; MAX_CHUNKS_IN_FLIGHT]) {
-            if in_flight.len() == MAX_CHUNKS_IN_FLIGHT || piece.is_none() {
+        let chunks = groups.iter().flat_map(|group| group.bytes().chunks(CHUNK_BYTES));
+        for chunk in chunks.map(Some).chain([None; MAX_CHUNKS_IN_FLIGHT]) {
+            if in_flight.len() == MAX_CHUNKS_IN_FLIGHT || chunk.is_none() {
                 let oldest: Option<Boxed<'_, Outcome>> = in_flight.pop_front();
                 let Some(oldest) = oldest else { continue };
                 if !matches!(oldest.await, Outcome::Done(_)) {
@@ -45,12 +45,12 @@ impl RaftConsensus {
                     return self.give_up(upload).await;
                 }
             }
-            if let Some(piece) = piece {
+            if let Some(chunk) = chunk {
                 let Some(held) = self.may_propose(&mut in_flight).await else {
                     return self.give_up(upload).await;
                 };
-                let batch = Batch::piece(upload, total, offset, piece);
-                offset += piece.len() as u64;
+                let batch = Batch::piece(upload, total, offset, chunk);
+                offset += chunk.len() as u64;
                 let begun = self.begin(batch, Duration::ZERO).await;
                 in_flight.push_back(Box::pin(async move {
                     let outcome = begun.await;
@@ -59,13 +59,13 @@ impl RaftConsensus {
                 }));
             }
         }
-        self.means.busy.speculation_ended().await;
+        self.means.machine.busy.speculation_ended().await;
         let Some(held) = self.may_propose(&mut in_flight).await else {
             return self.give_up(upload).await;
         };
         let last = Batch::last(self.now_ms(), host::random(), count, upload, total);
         let last = label.map(|label| last.wrap(&label)).unwrap_or(last);
-        let outcome = self.begin(last, patience).await.await;
+        let outcome = self.begin(last, extra_time).await.await;
         drop(held);
         match outcome {
             // Another node was leader in between, so the chunks were discarded.
@@ -92,7 +92,7 @@ impl RaftConsensus {
     ) -> Option<OwnedRwLockReadGuard<()>> {
         loop {
             if self.leadership.route() == Route::Here
-                && let Ok(held) = Arc::clone(&self.pieces).try_read_owned()
+                && let Ok(held) = Arc::clone(&self.chunks).try_read_owned()
                 && self.leadership.route() == Route::Here
             {
                 return Some(held);

@@ -21,7 +21,7 @@ use crate::network::proxies::{Leader, LeaderPlace};
 use crate::network::{path, wire};
 use crate::read::index::Voters;
 use crate::time::remote_clock::{Reading, RemoteClocks};
-use crate::types::{LogId, NodeId, Peer, Raft, ServerMetrics};
+use crate::types::{LogId, NodeId, Peer, ServerMetrics};
 use crate::version;
 
 /// The timeout of a status request to a peer.
@@ -79,30 +79,18 @@ pub(crate) struct Leadership {
 }
 
 impl Leadership {
-    pub(crate) fn new(id: NodeId, raft: &Raft, peers: Peers, elections: &Elections) -> Self {
+    pub(crate) fn new(
+        id: NodeId,
+        metrics: watch::Receiver<ServerMetrics>,
+        peers: Peers,
+        elections: &Elections,
+    ) -> Self {
         Self {
             id,
-            metrics: raft.server_metrics(),
+            metrics,
             peers,
             present: elections.presence(),
             silence: elections.longest_timeout(),
-            paused: Arc::default(),
-            withdrawn: Arc::default(),
-            fails_fast: Arc::default(),
-            clocks: Arc::default(),
-            voters: Arc::default(),
-        }
-    }
-
-    /// An instance for node 1 whose metrics the test supplies.
-    #[cfg(test)]
-    pub(crate) fn of_test(metrics: watch::Receiver<ServerMetrics>, peers: Peers) -> Self {
-        Self {
-            id: 1,
-            metrics,
-            peers,
-            present: watch::channel(true).1,
-            silence: Duration::from_secs(1),
             paused: Arc::default(),
             withdrawn: Arc::default(),
             fails_fast: Arc::default(),
@@ -293,7 +281,8 @@ impl Leadership {
 
     /// The newest supported version of each member that responds, including this node.
     pub(crate) async fn newest_versions(&self) -> BTreeMap<NodeId, u16> {
-        let answers = self.ask_others(path::STATUS, Bytes::new(), STATUS_TIMEOUT).await.into_iter();
+        let answers =
+            self.ask_all(self.others(), path::STATUS, Bytes::new(), STATUS_TIMEOUT).await.into_iter();
         let newest =
             |answer: Bytes| wire::decode_status(&answer).map_or(0, |report| report.status.newest_version);
         answers.map(|(id, answer)| (id, newest(answer))).chain([(self.id, version::newest())]).collect()
@@ -301,20 +290,27 @@ impl Leadership {
 
     /// The status of the other members that answer in time.
     pub(crate) async fn reports(&self, timeout: Duration) -> BTreeMap<NodeId, StatusReport> {
-        let answers = self.ask_others(path::STATUS, Bytes::new(), timeout).await.into_iter();
+        let answers = self.ask_all(self.others(), path::STATUS, Bytes::new(), timeout).await.into_iter();
         answers.filter_map(|(id, answer)| Some((id, wire::decode_status(&answer).ok()?))).collect()
     }
 
     /// The members that respond to a lightweight request in time, including this node.
     pub(crate) async fn responsive(&self, timeout: Duration) -> Vec<NodeId> {
         let vote = wire::encode_vote(&self.metrics.borrow().vote);
-        let answers = self.ask_others(path::CONFIRM, vote, timeout).await;
+        let answers = self.ask_all(self.others(), path::CONFIRM, vote, timeout).await;
         answers.into_iter().map(|(id, _)| id).chain([self.id]).collect()
     }
 
-    async fn ask_others(&self, path: &'static str, body: Bytes, timeout: Duration) -> Vec<(NodeId, Bytes)> {
+    /// Sends a request to several members at once. Returns the answers that arrive in time.
+    pub(crate) async fn ask_all(
+        &self,
+        members: impl IntoIterator<Item = NodeId>,
+        path: &'static str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Vec<(NodeId, Bytes)> {
         let (mut asking, deadline) = (JoinSet::new(), Instant::now() + timeout);
-        for id in self.others() {
+        for id in members {
             let (pool, body) = (self.peer(id), body.clone());
             asking.spawn(async move { Some((id, pool?.call(path, body, deadline).await.ok()?)) });
         }

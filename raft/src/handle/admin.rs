@@ -47,29 +47,41 @@ pub trait AdminService: Send + Sync + 'static {
     fn health_view(&self) -> HealthView;
 
     /// Updates the metrics that are sampled rather than counted.
-    fn publish_metrics(&self);
+    fn publish_metrics(&self) {}
 
     /// The status of all members, queried with a short timeout, for the topology reported to clients. Cached for 100
     /// ms.
-    fn glance(&self) -> Boxed<'_, Vec<MemberStatus>>;
+    fn glance(&self) -> Boxed<'_, Vec<MemberStatus>> {
+        self.members()
+    }
 
     /// Changes the membership and waits for completion; an addition completes when the node is a learner. Returns the
     /// affected node's id. Works on any node.
-    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>>;
+    fn change_membership(&self, _change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
 
-    /// Transfers leadership to `target`, or to the best successor. Returns the new leader. Works on any node.
-    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>>;
+    /// Transfers leadership to the target, or to the best successor. Returns the new leader. Works on any node.
+    fn transfer_leadership(&self, _target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
 
     /// Creates a cluster with this unclustered node as its first member. Returns the cluster id.
-    fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>>;
+    fn init_cluster(&self, _id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
 
     /// Joins this unclustered node to the cluster of the first seed that admits it. Seeds are `host:port` of Raft
     /// listeners.
-    fn join_cluster(&self, seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>>;
+    fn join_cluster(&self, _seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
 
     /// Raises the cluster version to the newest that this binary supports, if all members support it. Returns the
     /// cluster version. Works on any node.
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
+    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
 
     /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.
     fn shutdown(&self) -> Boxed<'_, ()>;

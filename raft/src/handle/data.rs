@@ -71,12 +71,16 @@ pub trait DataService: Send + Sync + 'static {
     fn proxies(&self) -> &Proxies;
 
     /// All members except this node.
-    fn others(&self) -> Vec<NodeId>;
+    fn others(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// Sends a request to another member's proxy and waits up to `timeout` for the reply.
     fn ask(&self, member: NodeId, question: Bytes, timeout: Duration)
     -> Boxed<'_, Result<Bytes, Unanswered>>;
 
     /// The leader, if it is certain. Uses only local state.
-    fn lead(&self) -> Lead;
+    fn lead(&self) -> Lead {
+        Lead::Here
+    }
 }

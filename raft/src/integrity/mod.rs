@@ -25,8 +25,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use crate::election::leadership::Leadership;
 use crate::network::{path, wire};
@@ -66,14 +64,8 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     request: &Request,
     timeout: Duration,
 ) -> BTreeMap<NodeId, T> {
-    let (body, deadline) = (Bytes::from(wire::encode(request)), Instant::now() + timeout);
-    let mut asking = JoinSet::new();
-    for id in members {
-        let (pool, body) = (leadership.peer(id), body.clone());
-        asking.spawn(async move { Some((id, pool?.call(path::INTEGRITY, body, deadline).await.ok()?)) });
-    }
-    let answers = asking.join_all().await.into_iter().flatten();
-    answers.filter_map(|(id, answer)| Some((id, wire::decode(&answer).ok()?))).collect()
+    let answers = leadership.ask_all(members, path::INTEGRITY, wire::encode(request).into(), timeout).await;
+    answers.into_iter().filter_map(|(id, answer)| Some((id, wire::decode(&answer).ok()?))).collect()
 }
 
 #[cfg(test)]

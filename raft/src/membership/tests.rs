@@ -1,7 +1,5 @@
 //! Tests of concurrent membership changes, with the real openraft, log and state machine.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -30,8 +28,8 @@ fn manager(leader: &SilentPeersLeader) -> ConfigChangeManager {
         id: 1,
         raft: leader.raft.clone(),
         leadership: leader.leadership.clone(),
-        adapter: Arc::clone(&leader.adapter),
-        progress: leader.progress.clone(),
+        adapter: Arc::clone(&leader.machine.adapter),
+        progress: leader.machine.progress.subscribe(),
         transfer: Arc::new(transfer),
         config: leader.config.clone(),
         dead: DeadVoterDetector::new(leader.config.clone()),

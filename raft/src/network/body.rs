@@ -23,9 +23,7 @@ impl Outgoing {
         let left = chunks.iter().map(|chunk| chunk.len() as u64).sum();
         Self::Chunks { chunks, left }
     }
-}
 
-impl Outgoing {
     /// The body's slices, unless it is a stream.
     pub(crate) fn slices(&self) -> Option<&VecDeque<Bytes>> {
         match self {

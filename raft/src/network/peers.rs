@@ -55,9 +55,7 @@ impl Peers {
         address: &str,
         deadline: Instant,
     ) -> Result<(), CallError> {
-        let place = NodeDiscovery::new(address.to_owned(), None);
-        let traffic = Arc::new(Traffic::uncounted());
-        Pool::new(node, place, self.0.credentials.clone(), traffic).probe(deadline).await
+        Pool::uncounted(node, address, self.0.credentials.clone()).probe(deadline).await
     }
 
     fn find(&self, node: NodeId) -> Option<Arc<Pool>> {

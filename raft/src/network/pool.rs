@@ -120,6 +120,12 @@ impl Pool {
         Self { target, place, credentials, traffic, opened_ms, idle, frames }
     }
 
+    /// A pool without metrics, for a node that may not be a member.
+    pub(crate) fn uncounted(target: NodeId, address: &str, credentials: Credentials) -> Self {
+        let place = NodeDiscovery::new(address.to_owned(), None);
+        Self::new(target, place, credentials, Arc::new(Traffic::uncounted()))
+    }
+
     pub(crate) const fn target(&self) -> NodeId {
         self.target
     }

@@ -109,7 +109,7 @@ impl Traffic {
             return;
         };
         self.oks.fetch_add(1, Ordering::Relaxed);
-        self.version.set(f64::from(version.number()));
+        self.version.set(f64::from(version));
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(Last { at: Instant::now(), to, version });
     }
@@ -125,7 +125,7 @@ impl Traffic {
             oks: self.oks.load(Ordering::Relaxed),
             errors: self.errors.load(Ordering::Relaxed),
             last_seconds: last.map(|last| last.at.elapsed().as_secs()),
-            protocol: last.map(|last| last.version.number()),
+            protocol: last.map(|last| last.version),
         }
     }
 

@@ -12,20 +12,7 @@ use std::fmt;
 const SUPPORTED: Versions = Versions { oldest: 2, newest: 2 };
 
 /// A connection's negotiated protocol version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Version(u16);
-
-impl Version {
-    pub(crate) fn number(self) -> u16 {
-        self.0
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
+pub(crate) type Version = u16;
 
 /// An inclusive range of supported versions. 0 is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +38,7 @@ impl Versions {
     pub(crate) fn common(self, other: Self) -> Option<Version> {
         let newest = self.newest.min(other.newest);
         let oldest = self.oldest.max(other.oldest).max(1);
-        (oldest <= newest).then_some(Version(newest))
+        (oldest <= newest).then_some(newest)
     }
 }
 
@@ -78,7 +65,7 @@ mod tests {
     fn two_nodes_speak_the_newest_version_that_both_know() {
         let common = |one: Versions, other: Versions| {
             assert_eq!(one.common(other), other.common(one));
-            one.common(other).map(Version::number)
+            one.common(other)
         };
         assert_eq!(common(range(1, 1), range(1, 1)), Some(1));
         assert_eq!(common(range(1, 2), range(2, 3)), Some(2));

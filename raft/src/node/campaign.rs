@@ -351,7 +351,7 @@ mod tests {
             let elections = Elections::new((TEST_TIMEOUT, Duration::ZERO));
             let campaign = Campaign {
                 id: 1,
-                leadership: Leadership::new(1, &node.raft, peers, &elections),
+                leadership: Leadership::new(1, node.raft.server_metrics(), peers, &elections),
                 elections,
                 raft: node.raft.clone(),
                 log: node.log.clone(),

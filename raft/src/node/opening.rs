@@ -62,7 +62,7 @@ impl Opened {
             if known_members(&log, applied, &state_machine.mark().membership, how).await?.len() == 1 {
                 return Err(StartError::OtherData { node: id, how: fault.detail });
             }
-            state_machine.quarantine().enter(fault);
+            state_machine.machine().quarantine.enter(fault);
         }
         Ok(Self { log, state_machine, last, applied, origin: identity.origin, data_dir: data_dir.clone() })
     }
@@ -216,7 +216,6 @@ async fn fits(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use adapter::memory::MemoryAdapter;
     use openraft::storage::RaftStateMachine;

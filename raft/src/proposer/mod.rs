@@ -89,7 +89,9 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     /// Tracks whether the storage is applying a long-running command.
     fn busy(&self) -> Arc<Applying>;
     /// Waits for all in-flight upload chunks, and blocks new ones until the returned guard is dropped.
-    fn hold_uploads(&self) -> impl Future<Output = Option<OwnedRwLockWriteGuard<()>>> + Send;
+    fn hold_uploads(&self) -> impl Future<Output = Option<OwnedRwLockWriteGuard<()>>> + Send {
+        std::future::ready(None)
+    }
     /// Commits and applies the groups as one entry. Returns within a bounded time.
     fn submit(
         &self,

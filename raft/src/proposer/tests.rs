@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod retries;
 
 use super::*;
@@ -41,10 +39,6 @@ impl Consensus for Script {
 
     fn busy(&self) -> Arc<Applying> {
         Arc::default()
-    }
-
-    async fn hold_uploads(&self) -> Option<OwnedRwLockWriteGuard<()>> {
-        None
     }
 
     async fn submit(&self, groups: &[CommandBuffer], _: &[Option<Ticket>]) -> Outcome {

@@ -13,7 +13,6 @@ use super::evidence;
 use crate::apply::quarantine::Fault;
 use crate::host;
 use crate::network::pool::Pool;
-use crate::snapshot::store::SnapshotStore;
 use crate::snapshot::transfer::fetch::{self, Wanted};
 use crate::state_machine::machine::Machine;
 use crate::state_machine::rebuild::{RebuildError, Replay};
@@ -76,9 +75,7 @@ impl Machine {
                 shared.restored.store(0, Ordering::Release);
                 replay.finish();
                 if is_chosen && fault.settles_dispute {
-                    SnapshotStore { shared: Arc::clone(&self.snapshots) }
-                        .confirm_copy(copy, fetched_index)
-                        .await;
+                    self.snapshot_store().confirm_copy(copy, fetched_index).await;
                 }
                 return Ok(shared.quarantine.lift(fault));
             }

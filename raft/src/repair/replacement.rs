@@ -5,7 +5,6 @@
 //! it has caught up. The file `replaces` holds the configured id, which from then on only names the data directory.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -13,15 +12,14 @@ use adapter::durable_file;
 use conf::{ClusterConfig, Live};
 use tokio::time::{Instant, sleep};
 
+use crate::discovery;
 use crate::discovery::roll::ResolvedSeeds;
-use crate::discovery::{self, NodeDiscovery};
 use crate::enrollment::{self, Enrollment};
 use crate::host::PeerListener;
 use crate::identity::{EXTENT_FILE, Identity};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};
-use crate::network::traffic::Traffic;
 use crate::network::{gate, path, wire};
 use crate::start_error::{StartError, failed};
 use crate::version;
@@ -126,8 +124,7 @@ pub(crate) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     let body = wire::encode(&(join, &config.cluster.id));
     let mut outcome = ChangeError::Unreachable("no member answers".to_owned());
     for seed in seeds {
-        let pool =
-            Pool::new(0, NodeDiscovery::new(seed, None), credentials.clone(), Arc::new(Traffic::uncounted()));
+        let pool = Pool::uncounted(0, &seed, credentials.clone());
         if pool.open_ahead(Instant::now() + CONNECT_TIMEOUT).await.is_err() {
             continue;
         }

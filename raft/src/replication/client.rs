@@ -69,9 +69,10 @@ pub(crate) struct RaftNetworkClients {
     watermark: Arc<Watermark>,
     commits: Arc<Commits>,
     durable: Arc<Durable>,
-    matched: Arc<Matched>,
-    contact: Arc<QuorumCheck>,
-    failed_snapshots: Arc<Notify>,
+    pub(crate) matched: Arc<Matched>,
+    pub(crate) contact: Arc<QuorumCheck>,
+    /// Notified when a snapshot transfer is interrupted, which can indicate a corrupt snapshot.
+    pub(crate) failed_snapshots: Arc<Notify>,
     pipelining: Option<Pipelining>,
 }
 
@@ -104,21 +105,6 @@ impl RaftNetworkClients {
     pub(crate) fn with_pipelining(self, log: LogReader, threshold: Duration) -> Self {
         let heartbeat_interval = self.heartbeat_interval;
         Self { pipelining: Some(Pipelining { log, threshold, heartbeat_interval }), ..self }
-    }
-
-    /// Notified when a snapshot transfer is interrupted, which can indicate a corrupt snapshot.
-    pub(crate) fn failed_snapshots(&self) -> Arc<Notify> {
-        Arc::clone(&self.failed_snapshots)
-    }
-
-    /// The quorum check that stops the heartbeats of a leader without a majority.
-    pub(crate) fn contact(&self) -> Arc<QuorumCheck> {
-        Arc::clone(&self.contact)
-    }
-
-    /// The followers' match indexes.
-    pub(crate) fn matched(&self) -> Arc<Matched> {
-        Arc::clone(&self.matched)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::EntryPayload;
 use openraft::error::Unreachable;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -19,7 +18,7 @@ use crate::network::body::Outgoing;
 use crate::network::pool::{CallError, Pool};
 use crate::network::{path, wire};
 use crate::read::lease::Lease;
-use crate::types::{Entry, NodeId};
+use crate::types::{NodeId, batch_bytes};
 
 pub(super) type AppendResult = Result<AppendEntriesResponse<NodeId>, CallError>;
 
@@ -76,14 +75,10 @@ impl ReplicationTarget {
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<Option<AppendEntriesResponse<NodeId>>, CallError> {
-        let size = |entry: &Entry| match &entry.payload {
-            EntryPayload::Normal(batch) => batch.raw().len(),
-            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-        };
         // A follower has this leader's own entries only if it was sent them.
         let inherited = rpc.entries.iter().take_while(|entry| entry.log_id.leader_id != rpc.vote.leader_id);
         let (last, bytes) =
-            inherited.fold((None, 0), |(_, bytes), entry| (Some(entry.log_id), bytes + size(entry)));
+            inherited.fold((None, 0), |(_, bytes), entry| (Some(entry.log_id), bytes + batch_bytes(entry)));
         if bytes < PROBED_PAYLOAD_BYTES {
             return Ok(None);
         }

@@ -186,3 +186,11 @@ pub struct MemberStatus {
     /// The node's own status; `None` if it did not reply.
     pub node: Option<NodeStatus>,
 }
+
+impl MemberStatus {
+    /// The entry of a node without a membership, from its own status.
+    pub(crate) fn of(node: NodeStatus, voter: bool) -> Self {
+        let (raft, resp) = (node.raft.clone(), node.resp.clone());
+        Self { id: node.id, voter, raft, resp, connected_ms: 0, node: Some(node) }
+    }
+}

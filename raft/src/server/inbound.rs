@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use crate::error::ShorterLog;
-use crate::health::HealthMonitor;
 use crate::integrity;
-use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::body::Outgoing;
 use crate::network::message::{
     Announced, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated,
-    StatusReport, Witness,
+    StatusReport,
 };
-use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
+use crate::replica::Replica;
 use crate::snapshot::transfer::fetch::Wanted;
 use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
@@ -22,14 +20,9 @@ use crate::types::{LogId, NodeId, Peer, Vote};
 
 /// The node operations that are available to peers.
 pub(crate) trait Inbound: Recipient {
-    /// The log's durable index.
-    fn durable(&self) -> &Durable;
+    fn replica(&self) -> &Replica;
     /// Fails and stops the node if its log ends before the match index that the leader reports.
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog>;
-    /// Evidence of this node's history, for a peer that has committed up to `index`.
-    fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>>;
-    /// The running hashes of the log after these entries, where they are known.
-    fn hashes(&self, after: &[u64]) -> Vec<Option<u64>>;
     /// Replaces a member that has lost its data with the node at the same address.
     fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>>;
     /// This node's state and what it knows about `asker`, which is starting.
@@ -47,12 +40,7 @@ pub(crate) trait Inbound: Recipient {
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>>;
     /// A snapshot for a peer that rebuilds its storage, after the part that has `arrived`.
     fn fetch(&self, wanted: Wanted, arrived: Option<Head>) -> Boxed<'_, Result<Outgoing, String>>;
-    /// Whether this node has no disk space for an append of this size, which the others can commit without it.
-    fn declines(&self, bytes: usize) -> bool;
-    /// Gives access to the handler for proxy requests.
-    fn proxies(&self) -> &Proxies;
     fn report(&self, asker: NodeId) -> StatusReport;
-    fn health(&self) -> &HealthMonitor;
     fn traffic(&self, from: NodeId) -> Arc<Traffic>;
     /// Handles a member's announcement of its address.
     fn announced(&self, member: NodeId, place: Peer) -> Boxed<'_, Announced>;
@@ -62,8 +50,6 @@ pub(crate) trait Inbound: Recipient {
     fn change(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>>;
     /// Transfers leadership, if this node leads.
     fn transfer(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>>;
-    /// Raises the cluster version, if this node leads.
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
     /// The leader's view of the members, if this node leads.
     fn view(&self) -> Option<View>;
     /// Caps the leader's commit index at what may be queued for the storage now.

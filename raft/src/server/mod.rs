@@ -67,6 +67,7 @@ use crate::network::message::Introduction;
 use crate::network::pool::{BodyError, read_body};
 use crate::network::wire::{self, Malformed};
 use crate::network::{MAX_IDLE_AGE, path};
+use crate::repair::conflict;
 use crate::snapshot::transfer::receive::{ReceiveError, Receiving};
 use crate::time::remote_clock::Reading;
 use crate::types::Peer;
@@ -253,19 +254,24 @@ impl Server {
                 stood.map_err(stopping)?;
                 Ok(Bytes::new().into())
             }
-            path::HEALTH => Ok(node.health().answer(sender, &small(body).await?)?.into()),
+            path::HEALTH => Ok(node.replica().health.answer(sender, &small(body).await?)?.into()),
             path::DIGESTS => {
                 let (_, after): (Vec<u64>, Vec<u64>) = wire::decode(&small(body).await?)?;
-                Ok(wire::encode(&(crate::network::NO_DIGESTS, node.hashes(&after))).into())
+                let hashes =
+                    Vec::from_iter(after.iter().map(|index| node.replica().machine.history.after(*index)));
+                Ok(wire::encode(&(crate::network::NO_DIGESTS, hashes)).into())
             }
-            path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
+            path::WITNESS => {
+                let index = wire::decode(&small(body).await?)?;
+                Ok(wire::encode(&conflict::witness(&node.replica().log, index).await).into())
+            }
             path::INTEGRITY => {
                 let request = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
                 node.integrity(request).await.map_err(unavailable)
             }
             path::PROXY => {
                 let question = read_body(body, self.max_body_bytes).await?;
-                let respondent = node.proxies().respondent().ok_or_else(starting)?;
+                let respondent = node.replica().proxies.respondent().ok_or_else(starting)?;
                 Ok(respondent.respond(sender, question).await.into())
             }
             path::ANNOUNCE => {
@@ -289,7 +295,7 @@ impl Server {
                     if is_over(deadline) { Err(ChangeError::NoLeader) } else { node.transfer(target).await };
                 Ok(wire::encode(&made).into())
             }
-            path::FINALIZE => Ok(wire::encode(&node.finalize_version().await).into()),
+            path::FINALIZE => Ok(wire::encode(&node.replica().manager.finalize().await).into()),
             path::MEMBERSHIP => Ok(wire::encode(&node.view()).into()),
             path::INTRODUCTION => Ok(wire::encode(&node.introduction(sender)).into()),
             path::STATUS => Ok(wire::encode_status(&node.report(sender)).into()),

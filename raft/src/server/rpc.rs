@@ -9,6 +9,7 @@ use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
 use super::{Failure, Server, fenced, starting, stopping};
+use crate::log_store::LogStore;
 use crate::network::frames::RpcKind;
 use crate::network::gate::Caller;
 use crate::network::message::{self, PreVote};
@@ -36,7 +37,7 @@ impl Server {
                 let bytes = body.len();
                 let mut append = wire::decode_append(body)?;
                 // A declined append still counts as a heartbeat.
-                let is_declined = !append.rpc.entries.is_empty() && node.declines(bytes);
+                let is_declined = !append.rpc.entries.is_empty() && declines(&node.replica().log, bytes);
                 if is_declined {
                     append.rpc.entries.clear();
                     append.rpc.leader_commit = append.rpc.leader_commit.min(append.rpc.prev_log_id);
@@ -63,7 +64,7 @@ impl Server {
                     }
                     // The entries may date from this node's own time as leader, when appends completed before they were
                     // durable.
-                    node.durable().reaches(last).await;
+                    node.replica().log.durable().reaches(last).await;
                 }
                 let promise = match answer {
                     AppendEntriesResponse::HigherVote(_) => Duration::ZERO,
@@ -103,4 +104,9 @@ impl Server {
             }
         })
     }
+}
+
+/// Whether this node has no disk space for an append of this size, which the others can commit without it.
+fn declines(log: &LogStore, bytes: usize) -> bool {
+    log.space().declines(bytes, || log.free_disk_bytes())
 }

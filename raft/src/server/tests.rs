@@ -1,8 +1,4 @@
-#![allow(
-    clippy::unwrap_used,
-    clippy::unimplemented,
-    reason = "a test fails by panicking, and asks for nothing of a node but what it is about"
-)]
+#![allow(clippy::unimplemented, reason = "a test asks nothing of a node but what it is about")]
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -13,9 +9,6 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::*;
-use crate::discovery::NodeDiscovery;
-use crate::health::HealthMonitor;
-use crate::log_store::durable::Durable;
 use crate::membership::change::{Join, Joined, View};
 use crate::network::frames::MAX_BODY_BYTES;
 use crate::network::frames::caller::SILENCE;
@@ -24,9 +17,9 @@ use crate::network::message::{
     Announced, Forwarded, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated, StatusReport,
 };
 use crate::network::pool::{CallError, Pool};
-use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::snapshot::store::StoreSnapshotError;
+use crate::replica::Replica;
+use crate::snapshot::store::SnapshotStore;
 use crate::snapshot::transfer;
 use crate::snapshot::transfer::fetch::Wanted;
 use crate::snapshot::transfer::protocol::Head;
@@ -55,39 +48,27 @@ impl Recipient for StubNode {
     fn check_history(
         &self,
         _: Vote,
-        _: &mut dyn Iterator<Item = crate::types::LogId>,
+        _: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), crate::error::OtherHistory> {
         Ok(())
     }
     fn alarms(&self) -> &crate::report::alarms::Alarms {
         unimplemented!()
     }
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
+    fn snapshots(&self) -> &SnapshotStore {
         unimplemented!()
     }
     fn incoming_files(&self) -> Option<crate::snapshot::incoming_files::IncomingFiles> {
         None
     }
-    fn keep_snapshot(
-        &self,
-        _: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
-        unimplemented!()
-    }
 }
 
 impl Inbound for StubNode {
-    fn durable(&self) -> &Durable {
+    fn replica(&self) -> &Replica {
         unimplemented!()
     }
     fn check_log(&self, _: Vote, _: u64) -> Result<(), crate::error::ShorterLog> {
         Ok(())
-    }
-    fn witness(&self, _: u64) -> Boxed<'_, Option<crate::network::message::Witness>> {
-        unimplemented!()
-    }
-    fn hashes(&self, _: &[u64]) -> Vec<Option<u64>> {
-        Vec::new()
     }
     fn rejoin(&self, _: Join, _: String) -> Boxed<'_, Result<Joined, ChangeError>> {
         unimplemented!()
@@ -110,19 +91,10 @@ impl Inbound for StubNode {
     fn fetch(&self, _: Wanted, _: Option<Head>) -> Boxed<'_, Result<Outgoing, String>> {
         unimplemented!()
     }
-    fn declines(&self, _: usize) -> bool {
-        false
-    }
-    fn proxies(&self) -> &Proxies {
-        unimplemented!()
-    }
     fn report(&self, _: NodeId) -> StatusReport {
         unimplemented!()
     }
     fn introduction(&self, _: NodeId) -> Introduction {
-        unimplemented!()
-    }
-    fn health(&self) -> &HealthMonitor {
         unimplemented!()
     }
     fn traffic(&self, _: NodeId) -> Arc<Traffic> {
@@ -140,13 +112,10 @@ impl Inbound for StubNode {
     fn transfer(&self, _: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
         unimplemented!()
     }
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        unimplemented!()
-    }
     fn view(&self) -> Option<View> {
         None
     }
-    fn may_apply(&self, _: Option<crate::types::LogId>) -> Option<crate::types::LogId> {
+    fn may_apply(&self, _: Option<LogId>) -> Option<LogId> {
         unimplemented!()
     }
     fn holds_committed(&self, _: crate::types::LogId) {
@@ -170,8 +139,7 @@ fn of(node: NodeId, cluster: &str) -> Credentials {
 }
 
 fn pool(caller: Credentials, target: NodeId, address: SocketAddr) -> Pool {
-    let place = NodeDiscovery::new(address.to_string(), None);
-    Pool::new(target, place, caller, Arc::new(Traffic::uncounted()))
+    Pool::uncounted(target, &address.to_string(), caller)
 }
 
 fn soon() -> tokio::time::Instant {

@@ -147,9 +147,7 @@ impl SnapshotBuilder {
         let shared = Arc::clone(&self.shared);
         host::spawn_blocking(move || write(&shared, turn, durable.index, epoch)).await?
     }
-}
 
-impl SnapshotBuilder {
     /// Takes the apply lock when no chunked write is in progress. A node restored from a snapshot taken during one
     /// would lack its first chunks.
     async fn turn_between_uploads(&self) -> Result<OwnedMutexGuard<()>, BuildError> {

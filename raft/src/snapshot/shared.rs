@@ -25,8 +25,8 @@ pub(crate) struct Snapshots {
     pub(crate) can_checkpoint: bool,
     pub(crate) log: LogReader,
     pub(crate) logger: RaftLogger,
-    /// How many snapshots have arrived.
-    pub(crate) taken: Arc<AtomicU64>,
+    /// How many snapshots have arrived. It is incremented before openraft learns of each.
+    pub(crate) taken: AtomicU64,
     /// Recorded in every snapshot.
     pub(crate) cluster_id: Bytes,
     pub(crate) progress: watch::Sender<Progress>,

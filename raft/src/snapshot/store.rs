@@ -6,7 +6,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use adapter::snapshot::survey;
 use tokio::sync::watch;
@@ -67,11 +67,6 @@ pub(crate) struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// The count of received snapshots. It is incremented before openraft learns of each.
-    pub(crate) fn taken(&self) -> Arc<AtomicU64> {
-        Arc::clone(&self.shared.taken)
-    }
-
     /// Creates a file to receive a snapshot into. Unlike a failure inside openraft, an error does not stop the node.
     pub(crate) fn incoming(&self) -> std::io::Result<Box<SnapshotFile>> {
         self.shared.files.incoming().map(Box::new)

@@ -1,4 +1,4 @@
-//! State shared by the state machine and the rebuilds of its storage.
+//! State that the state machine shares with the other parts of a member.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
@@ -19,32 +19,37 @@ use crate::read::watermark::Watermark;
 use crate::report::alarms::Alarms;
 use crate::report::logger::RaftLogger;
 use crate::snapshot::shared::Snapshots;
+use crate::snapshot::store::SnapshotStore;
 use crate::voided::decision::Void;
 
 pub(crate) struct Machine {
     pub(crate) adapter: Arc<dyn Adapter>,
     /// The apply lock, which must be held to modify the adapter.
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
-    pub(super) read_views: Arc<ReadViews>,
+    pub(crate) read_views: Arc<ReadViews>,
     pub(crate) snapshots: Arc<Snapshots>,
     pub(crate) log: LogReader,
     pub(super) logger: RaftLogger,
     /// Runs below this index are skipped, because a rebuild has already installed a snapshot that contains them.
     pub(crate) restored: AtomicU64,
     pub(crate) progress: watch::Sender<Progress>,
-    pub(super) history: Arc<History>,
+    pub(crate) history: Arc<History>,
     pub(crate) effects: Arc<EffectLog>,
     pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) watermark: Arc<Watermark>,
     pub(super) applying: Histogram,
-    pub(super) busy: Arc<Applying>,
-    pub(super) awaited: Arc<Awaited>,
-    pub(super) alarms: Arc<Alarms>,
+    pub(crate) busy: Arc<Applying>,
+    pub(crate) awaited: Arc<Awaited>,
+    pub(crate) alarms: Arc<Alarms>,
     /// Set when the state machine becomes part of a member.
     pub(crate) guard: Arc<OnceLock<Guard>>,
 }
 
 impl Machine {
+    pub(crate) fn snapshot_store(&self) -> SnapshotStore {
+        SnapshotStore { shared: Arc::clone(&self.snapshots) }
+    }
+
     /// Waits until the entries up to `last` may be applied, and returns the voided commands.
     pub(crate) async fn begin_run(&self, last: u64) -> Vec<Void> {
         match self.guard.get() {

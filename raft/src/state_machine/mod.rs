@@ -4,7 +4,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`machine`] | state shared with the rebuilds |
+//! | [`machine`] | state shared with the other parts of a member |
 //! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | drops duplicate groups from a batch |
@@ -32,10 +32,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::UNIX_EPOCH;
 
-use adapter::{Adapter, Applied, Batch};
+use adapter::{Adapter, Applied};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, EntryPayload, OptionalSend, Snapshot, SnapshotMeta, StorageIOError};
+use openraft::{AnyError, OptionalSend, Snapshot, SnapshotMeta, StorageIOError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -44,14 +44,12 @@ use self::machine::Machine;
 use self::rebuild::Rebuilder;
 use crate::applied_metadata::{AppliedMetadata, MarkError};
 use crate::apply::Progress;
-use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::quarantine::Quarantine;
 use crate::apply::read_view::ReadViews;
 use crate::backup::Source;
 use crate::history::History;
 use crate::host::{Bug, has_bug};
-use crate::integrity::effects::EffectLog;
 use crate::log_store::LogReader;
 use crate::read::watermark::Watermark;
 use crate::report::alarms::{Alarms, Kind};
@@ -59,9 +57,10 @@ use crate::report::logger::RaftLogger;
 use crate::snapshot::builder::{self, SnapshotBuilder};
 use crate::snapshot::files::{self, Files};
 use crate::snapshot::shared::Snapshots;
-use crate::snapshot::store::SnapshotStore;
 use crate::snapshot::{attempts, checkpoints, stream};
-use crate::types::{Entry, LogId, NodeId, Peer, Replies, SnapshotFile, StorageError, StoredMembership};
+use crate::types::{
+    Entry, LogId, NodeId, Peer, Replies, SnapshotFile, StorageError, StoredMembership, batch_bytes,
+};
 use crate::{TypeConfig, version};
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
@@ -162,7 +161,7 @@ impl KiwiStateMachine {
             can_checkpoint,
             log: log.clone(),
             logger,
-            taken: Arc::default(),
+            taken: AtomicU64::new(0),
             cluster_id,
             progress: progress.clone(),
             quarantine: Arc::clone(&quarantine),
@@ -205,25 +204,6 @@ impl KiwiStateMachine {
         Arc::downgrade(&self.backup_source)
     }
 
-    /// The highest index that reads may have observed.
-    pub(crate) fn watermark(&self) -> Arc<Watermark> {
-        Arc::clone(&self.shared.watermark)
-    }
-
-    /// The tracker of long apply runs.
-    pub(crate) fn busy(&self) -> Arc<Applying> {
-        Arc::clone(&self.shared.busy)
-    }
-
-    pub(crate) fn alarms(&self) -> Arc<Alarms> {
-        Arc::clone(&self.shared.alarms)
-    }
-
-    /// The batches whose replies this node needs.
-    pub(crate) fn awaited(&self) -> Arc<Awaited> {
-        Arc::clone(&self.shared.awaited)
-    }
-
     /// The last applied log ID and membership.
     pub(crate) fn mark(&self) -> &AppliedMetadata {
         &self.mark
@@ -234,34 +214,9 @@ impl KiwiStateMachine {
         Rebuilder { shared: Arc::clone(&self.shared) }
     }
 
-    /// The state that a repair needs to replace the storage.
+    /// The state that is shared with the other parts of a member.
     pub(crate) fn machine(&self) -> Arc<Machine> {
         Arc::clone(&self.shared)
-    }
-
-    /// The handle to this node's snapshots.
-    pub(crate) fn snapshots(&self) -> SnapshotStore {
-        SnapshotStore { shared: Arc::clone(&self.shared.snapshots) }
-    }
-
-    /// The recent running hashes of the applied log.
-    pub(crate) fn history(&self) -> Arc<History> {
-        Arc::clone(&self.shared.history)
-    }
-
-    /// The hashes of the applied entries' effects.
-    pub(crate) fn effects(&self) -> Arc<EffectLog> {
-        Arc::clone(&self.shared.effects)
-    }
-
-    /// Whether the storage is trusted.
-    pub(crate) fn quarantine(&self) -> Arc<Quarantine> {
-        Arc::clone(&self.shared.quarantine)
-    }
-
-    /// The handle that takes snapshots between runs.
-    pub(crate) fn read_views(&self) -> Arc<ReadViews> {
-        Arc::clone(&self.shared.read_views)
     }
 
     /// Installs the snapshot at `path`. A failure leaves the old content, so a full disk is waited out.
@@ -301,14 +256,6 @@ impl KiwiStateMachine {
     }
 }
 
-/// The bytes of an entry's batch.
-fn bytes(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(batch) => Batch::raw(batch).len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    }
-}
-
 impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -332,7 +279,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let mut replies = Vec::new();
         let (mut run, mut run_bytes) = (Vec::new(), 0);
         for entry in entries {
-            let more = bytes(&entry);
+            let more = batch_bytes(&entry);
             if run_bytes > 0 && run_bytes + more > MAX_RUN_BYTES {
                 self.apply_run(std::mem::take(&mut run), &mut replies).await?;
                 run_bytes = 0;

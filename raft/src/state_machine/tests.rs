@@ -1,7 +1,5 @@
 //! State machine tests, on a stub adapter that records the batches it applies.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
-
 mod checkpoints;
 mod duplicates;
 
@@ -14,12 +12,12 @@ use adapter::events::Listeners;
 use adapter::keyspace::Kind;
 use adapter::snapshot::{ContentSink, Digest, Item, KeyHead, Origin, SnapshotReader, SnapshotWriter};
 use adapter::{
-    Applied, CommandBuffer, DatabaseKey, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
+    Applied, Batch, CommandBuffer, DatabaseKey, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use openraft::testing::{StoreBuilder, Suite};
-use openraft::{CommittedLeaderId, Membership, RaftSnapshotBuilder};
+use openraft::{CommittedLeaderId, EntryPayload, Membership, RaftSnapshotBuilder};
 
 use super::*;
 use crate::log_store::{LogStore, Options};
@@ -337,7 +335,7 @@ async fn a_build_does_not_report_a_received_snapshot_that_is_not_installed_yet()
     follower.apply([members(1, [1, 2])]).await.unwrap();
     let incoming = follower.begin_receiving_snapshot().await.unwrap();
     std::fs::copy(&sent.snapshot.path, &incoming.path).unwrap();
-    let kept = follower.snapshots().keep(incoming).await.unwrap();
+    let kept = follower.shared.snapshot_store().keep(incoming).await.unwrap();
     let built = follower.get_snapshot_builder().await.build_snapshot().await.unwrap();
     assert_eq!(built.meta.last_log_id, Some(id(1)));
     follower.install_snapshot(&sent.meta, kept).await.unwrap();
@@ -513,18 +511,15 @@ async fn no_snapshot_is_taken_between_the_chunks_of_an_upload() {
 #[tokio::test]
 async fn a_storage_without_checkpoints_scrubs_itself() {
     let (directory, mut paced) = (tempfile::tempdir().unwrap(), 0);
-    let machine =
-        KiwiStateMachine::open(Arc::<RecordingAdapter>::default(), directory.path(), "ours", empty_log())
-            .await
-            .unwrap();
-    assert!(machine.snapshots().verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
+    let snapshots = open(&Arc::default(), directory.path()).await.shared.snapshot_store();
+    assert!(snapshots.verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
     assert_eq!(paced, 4096);
 }
 
 #[tokio::test]
 async fn a_run_is_split_only_above_its_byte_and_index_limits() {
     let (half, last) = (MAX_RUN_BYTES / 2, MAX_RUN_ENTRIES);
-    let overhead = bytes(&write(1, half)) - half;
+    let overhead = batch_bytes(&write(1, half)) - half;
     for (step, runs) in [(0, 1), (1, 1), (2, 2)] {
         let by_bytes = vec![write(1, half - overhead), write(2, half - overhead - 1 + step)];
         let by_index = (1..last + step as u64).map(|index| write(index, 1)).collect();

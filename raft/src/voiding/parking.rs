@@ -102,7 +102,7 @@ impl Voiding {
     ) -> Result<(), StartError> {
         if let Some(crash) = monitor.previous_crash()
             && index_after(state_machine.mark().applied) <= crash.last.index
-            && !state_machine.quarantine().is_suspended()
+            && !state_machine.machine().quarantine.is_suspended()
             && log.reader().log_id(crash.last.index).await.map_err(StartError::raft)? == Some(crash.last)
         {
             tracing::warn!(
@@ -180,7 +180,7 @@ impl Voiding {
         log: &mut LogStore,
     ) -> Result<bool, StartError> {
         let (snapshots, wanted) =
-            (state_machine.snapshots(), Wanted { index: crash.last.index, is_chosen: false });
+            (state_machine.machine().snapshot_store(), Wanted { index: crash.last.index, is_chosen: false });
         let fetched =
             fetch::from_any(sources, wanted, &snapshots.shared.files, &snapshots.shared.cluster_id).await;
         let Ok((mark, file)) =

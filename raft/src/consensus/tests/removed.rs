@@ -1,8 +1,6 @@
 //! The outcome of a batch whose entry another leader truncates. openraft, the log and the state machine are real; the
 //! peers grant votes and respond to nothing else.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -71,7 +69,7 @@ async fn an_entry_truncated_for_a_snapshot_has_an_unknown_outcome() {
     let first = Entry { log_id: id(0, 0), payload: EntryPayload::Membership(membership) };
     machine.apply([first, blank(5, 3)]).await.unwrap();
     let Snapshot { meta, snapshot } = machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
-    let snapshot = leader.node.snapshots.keep(snapshot).await.unwrap();
+    let snapshot = leader.node.machine.snapshot_store().keep(snapshot).await.unwrap();
     let vote = Vote::new_committed(5, 2);
     leader.node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.unwrap();
     for outcome in waiting {

@@ -21,7 +21,7 @@ use crate::network::{MAX_IDLE_AGE, path};
 
 /// How long an upgrade may take.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The delay before retrying a refused or failed upgrade. The peer may run a newer binary by then.
+/// The delay before retrying a refused or failed upgrade.
 const UPGRADE_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// A connection that has delivered no response this long after an abandoned request is presumed dead and replaced.
 /// openraft abandons a heartbeat much sooner, and reconnecting over a slow link takes several round trips.

@@ -15,8 +15,8 @@
 //! little data is ever queued ahead of a heartbeat or a vote. An RPC with a larger request or response uses HTTP on its
 //! own connection.
 //!
-//! **Compatibility.** Version 1 peers are not asked to upgrade, and a refused upgrade is retried later. Without a
-//! framed connection every RPC uses HTTP, so frames are only an optimization.
+//! A refused upgrade is retried later. Without a framed connection every RPC uses HTTP, so frames are only an
+//! optimization.
 //!
 //! This module defines the format. The client side is in [`caller`], and the server side in [`crate::server`].
 
@@ -159,7 +159,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -87,7 +87,7 @@ where
     let challenge = Challenge::read(stream).await?;
     // Compute the version locally instead of trusting the listener's choice.
     let common = me.versions.common(challenge.versions);
-    let Some(version) = common.filter(|version| version.number() == challenge.chosen) else {
+    let Some(version) = common.filter(|version| *version == challenge.chosen) else {
         return Err(HandshakeError::NoCommonVersion { theirs: challenge.versions, ours: me.versions });
     };
     let proof = frame::read_tag(stream).await?;
@@ -137,7 +137,7 @@ where
         stream.shutdown().await?;
         return Err(HandshakeError::NoCommonVersion { theirs: hello.versions, ours: me.versions });
     };
-    let challenge = Challenge { versions: me.versions, chosen: version.number(), nonce: rand::random() };
+    let challenge = Challenge { versions: me.versions, chosen: version, nonce: rand::random() };
     let root = me.secrets.roots().own.clone();
     let keys = Keys::new(&root, &hello, &challenge);
     stream.write_all(&[&challenge.encode()[..], &keys.listener()].concat()).await?;

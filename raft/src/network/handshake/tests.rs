@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
-
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -98,7 +96,7 @@ fn honest(_: usize, byte: u8) -> Option<u8> {
 async fn two_members_authenticate_each_other() {
     let (met, listened) = meet(&of(2, "c"), 1, &of(1, "c")).await;
     let (met, (claim, verdict)) = (met.unwrap(), listened.unwrap());
-    assert_eq!((met.verdict, met.node, &*met.cluster, met.version.number()), (Verdict::Welcome, 1, "c", 2));
+    assert_eq!((met.verdict, met.node, &*met.cluster, met.version), (Verdict::Welcome, 1, "c", 2));
     assert_eq!((verdict, claim), (Verdict::Welcome, of(2, "c").claim(1)));
 }
 
@@ -218,7 +216,7 @@ async fn any_flipped_bit_or_truncation_fails_the_handshake() {
 #[tokio::test]
 async fn the_newest_common_version_is_chosen_or_both_sides_report_the_mismatch() {
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 2, 5)).await;
-    assert_eq!((met.unwrap().version.number(), listened.unwrap().1), (2, Verdict::Welcome));
+    assert_eq!((met.unwrap().version, listened.unwrap().1), (2, Verdict::Welcome));
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 3, 4)).await;
     let said = met.unwrap_err().to_string();
     assert!(

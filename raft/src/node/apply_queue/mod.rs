@@ -95,11 +95,7 @@ fn is_placeholder(entry: &Entry) -> bool {
 }
 
 fn batch_bytes(entries: &[Entry]) -> usize {
-    let size = |entry: &Entry| match &entry.payload {
-        EntryPayload::Normal(batch) => batch.raw().len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    };
-    entries.iter().map(size).sum()
+    entries.iter().map(crate::types::batch_bytes).sum()
 }
 
 fn missing(index: u64) -> StorageError {

@@ -1,7 +1,5 @@
 //! The apply queue, driven in openraft's order of calls.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -57,7 +55,7 @@ impl Queue {
         let machine = KiwiStateMachine::open(Arc::clone(&adapter), directory.path(), "cluster", log.reader());
         let queued = Arc::new(Queued { bytes: (MAX_QUEUED_BYTES - room).into(), ..Queued::default() });
         let machine = machine.await.unwrap();
-        let awaited = machine.awaited();
+        let awaited = Arc::clone(&machine.machine().awaited);
         let machine = LoadingMachine::new(machine, log.reader(), Arc::clone(&queued));
         let mut log = DeferringLog::new(log, queued);
         log.blocking_append((0..ENTRIES).map(entry)).await.unwrap();

@@ -7,6 +7,7 @@
 use std::fs;
 use std::io::{self, Cursor};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use adapter::snapshot::{Header, SnapshotWriter};
@@ -19,6 +20,7 @@ use crate::discovery::roll::ResolvedSeeds;
 use crate::failure;
 use crate::identity::Identity;
 use crate::repair::replacement::MEMBER_FILES;
+use crate::replica::Replica;
 use crate::start_error::{StartError, failed};
 use crate::types::NodeId;
 
@@ -46,19 +48,18 @@ pub async fn retire_if_removed(live: &Live) -> Result<(), StartError> {
 
 /// Exits the process when the running member turns out to be removed and is to come back. Also keeps looking for the
 /// node's own address, if that was not found at its start.
-pub(in crate::node) async fn watch(
-    live: Live,
-    id: NodeId,
-    cluster_id: String,
-    has_leader: impl Fn() -> bool,
-) {
+pub(in crate::node) async fn watch(replica: Arc<Replica>) {
+    let Replica { id, cluster_id, config: live, leadership, .. } = &*replica;
     loop {
         sleep(ASK_EVERY).await;
         let config = live.load_full();
         if config.advertise.raft.is_none() && config.advertise.discovered.get().is_none() {
             ResolvedSeeds::resolve(&config).await;
         }
-        if config.cluster.size > 0 && !has_leader() && is_to_return(&live, id, &cluster_id).await {
+        if config.cluster.size > 0
+            && leadership.leader().is_none()
+            && is_to_return(live, *id, cluster_id).await
+        {
             if let Err(error) = begin_moving(&config.node.data_dir) {
                 tracing::warn!(%error, "cannot record the removal; the next start asks the members again");
             }

@@ -1,19 +1,16 @@
 //! Asks addresses which node is there, without changing anything.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use conf::{ClusterConfig, Live};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::discovery::NodeDiscovery;
 use crate::discovery::roll::ResolvedSeeds;
 use crate::network::credentials::Credentials;
 use crate::network::message::{Introduction, Stage};
 use crate::network::pool::Pool;
-use crate::network::traffic::Traffic;
 use crate::network::{path, wire};
 use crate::types::NodeId;
 
@@ -64,14 +61,7 @@ pub(super) async fn members(live: &Live, addresses: Vec<String>, asker: NodeId) 
 }
 
 async fn ask(address: &str, anonymous: Credentials, wanted: &str, asker: NodeId) -> Result<Seen, String> {
-    let pool = |target, credentials| {
-        Pool::new(
-            target,
-            NodeDiscovery::new(address.to_owned(), None),
-            credentials,
-            Arc::new(Traffic::uncounted()),
-        )
-    };
+    let pool = |target, credentials| Pool::uncounted(target, address, credentials);
     let met = pool(0, anonymous.clone()).greet(Instant::now() + REQUEST_TIMEOUT).await;
     let met = met.map_err(|error| error.to_string())?;
     let cluster = met.cluster;

@@ -3,18 +3,17 @@
 mod transition;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use adapter::Health;
-use conf::Live;
 use openraft::metrics::RaftDataMetrics;
-use tokio::sync::watch;
 
-use crate::election::leadership::Leadership;
+use crate::replica::Replica;
 use crate::report::logger::{RaftLogger, place, tell};
 use crate::report::observer::{self, Observed};
 use crate::time::aligned_tick::beat;
-use crate::types::{NodeId, Raft, ServerMetrics};
+use crate::types::NodeId;
 use transition::{Seen, Transition, transitions};
 
 /// The polling interval for frequently changing metrics. A follower is reported after lagging in two consecutive polls.
@@ -22,26 +21,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl RaftLogger {
     /// Logs changes in openraft's metrics and the storage's health until openraft stops.
-    pub(crate) fn watch(
-        self,
-        raft: &Raft,
-        leadership: Leadership,
-        config: Live,
-        health: impl Fn() -> Health + Send + 'static,
-    ) -> impl Future<Output = ()> + Send + 'static {
-        let (server, data) = (raft.server_metrics(), raft.data_metrics());
-        let standing = self.watch_standing(leadership, data.clone());
-        let progress = self.watch_progress(server, data, config, health);
-        async move {
-            tokio::select! { () = standing => {}, () = progress => {} }
-        }
+    pub(crate) async fn watch(self, replica: Arc<Replica>) {
+        tokio::select! { () = self.watch_standing(&replica) => {}, () = self.watch_progress(&replica) => {} }
     }
 
-    async fn watch_standing(
-        self,
-        mut leadership: Leadership,
-        data: watch::Receiver<RaftDataMetrics<NodeId>>,
-    ) {
+    async fn watch_standing(self, replica: &Replica) {
+        let (mut leadership, data) = (replica.leadership.clone(), replica.raft.data_metrics());
         let mut before = Seen::by(&leadership);
         while leadership.changed().await {
             let now = Seen::by(&leadership);
@@ -88,13 +73,8 @@ impl RaftLogger {
         }
     }
 
-    async fn watch_progress(
-        self,
-        server: watch::Receiver<ServerMetrics>,
-        data: watch::Receiver<RaftDataMetrics<NodeId>>,
-        config: Live,
-        health: impl Fn() -> Health + Send + 'static,
-    ) {
+    async fn watch_progress(self, replica: &Replica) {
+        let (server, data) = (replica.raft.server_metrics(), replica.raft.data_metrics());
         let mut purged = data.borrow().purged;
         let (mut lagging, mut suspects) = (BTreeSet::new(), BTreeSet::new());
         let mut was_ok = true;
@@ -109,9 +89,9 @@ impl RaftLogger {
                 let (term, index) = place(purged);
                 tell!(info, "log_purged", self.node, term, index, "the log was purged up to this index");
             }
-            let bound = config.load().log.lagging_entries;
+            let bound = replica.config.load().log.lagging_entries;
             self.followers(&data, bound, term, &mut lagging, &mut suspects);
-            let Health { ok, detail, .. } = health();
+            let Health { ok, detail, .. } = replica.adapter.health();
             if ok != was_ok {
                 was_ok = ok;
                 let node = self.node;

@@ -101,7 +101,6 @@ pub(super) fn transitions(before: &Seen, now: &Seen) -> Vec<Transition> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 mod tests {
     use std::collections::HashMap;
     use std::sync::mpsc;
@@ -112,6 +111,7 @@ mod tests {
 
     use super::Transition::*;
     use super::*;
+    use crate::election::state::Elections;
     use crate::network::credentials::Credentials;
     use crate::network::peers::Peers;
 
@@ -202,7 +202,8 @@ mod tests {
         const TIMES: u64 = 300_000;
         let (told, metrics) = watch::channel(ServerMetrics::default());
         let credentials = Credentials::new(1, "c", "a secret of the tests").unwrap();
-        let leadership = Leadership::of_test(metrics, Peers::new(credentials, HashMap::new()));
+        let elections = Elections::configured(&conf::Raft::default());
+        let leadership = Leadership::new(1, metrics, Peers::new(credentials, HashMap::new()), &elections);
         let (done, ends) = mpsc::channel();
         let [teller, looker] = [done.clone(), done];
         thread::spawn(move || {

@@ -8,7 +8,7 @@ mod assemble;
 mod service;
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::member::Member;
 use crate::backup::Backups;
-use crate::discovery::{self, NodeDiscovery};
+use crate::discovery;
 use crate::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::error::{ProposeError, ReadError};
 use crate::host::{self, PeerListener};
@@ -29,7 +29,6 @@ use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::Pool;
 use crate::network::proxies::Proxies;
-use crate::network::traffic::Traffic;
 use crate::network::{gate, path, wire};
 use crate::repair::replacement;
 use crate::report::status::{MemberStatus, NodeStatus, Role};
@@ -93,7 +92,7 @@ pub(super) struct NodeLifecycle {
     listener: Listening,
     /// None for a node without a cluster.
     arriving: Option<Arriving>,
-    /// Cancels the attempt to become a member.
+    /// Cancelled by a shutdown, which ends the attempt to become a member.
     closing: CancellationToken,
     member: OnceLock<Arc<Member>>,
     /// Belongs to the member, and exists before it.
@@ -103,7 +102,6 @@ pub(super) struct NodeLifecycle {
     turn: tokio::sync::Mutex<()>,
     /// The number of join attempts in progress.
     joining: AtomicUsize,
-    closed: AtomicBool,
     backups: Backups,
     started: Instant,
     seeking: Mutex<Option<AbortOnDropHandle<()>>>,
@@ -205,24 +203,12 @@ impl NodeLifecycle {
     ) -> Result<Arc<Member>, StartError> {
         let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
         let publish = |voiding| *self.voiding.lock().unwrap_or_else(PoisonError::into_inner) = voiding;
-        Member::start(
-            self.config.clone(),
-            enrollment,
-            adapter,
-            listener,
-            proxies,
-            self.backups.clone(),
-            &publish,
-        )
-        .await
+        Member::start(self.config.clone(), enrollment, adapter, listener, proxies, &self.backups, &publish)
+            .await
     }
 
     fn voiding(&self) -> Option<Arc<Voiding>> {
         self.voiding.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
-    }
-
-    fn parked_status(&self) -> Option<NodeStatus> {
-        self.voiding()?.status()
     }
 
     fn may_rejoin(&self) -> bool {
@@ -258,7 +244,6 @@ impl NodeLifecycle {
             proxies: Arc::default(),
             turn: tokio::sync::Mutex::default(),
             joining: AtomicUsize::new(0),
-            closed: AtomicBool::new(false),
             backups,
             started: Instant::now(),
             seeking: Mutex::default(),
@@ -338,13 +323,13 @@ impl NodeLifecycle {
         let _joining = self.joining();
         loop {
             let joined = self.join_once(seeds).await;
-            let patience = match &joined {
+            let limit = match &joined {
                 // The cluster admits one node at a time.
                 Err(ChangeError::NoLeader | ChangeError::Busy(_)) => SEEDS_TIMEOUT,
                 Err(ChangeError::Unreachable(_)) => STARTING_TIMEOUT,
                 _ => return joined,
             };
-            if began.elapsed() >= patience {
+            if began.elapsed() >= limit {
                 return joined;
             }
             sleep(RETRY).await;
@@ -383,13 +368,11 @@ impl NodeLifecycle {
             .map_err(|error| ChangeError::Refused(error.to_string()))?;
         let join =
             Join { id: config.node.id, raft: config.advertised_raft(), newest_version: version::newest() };
-        let uncounted = Arc::new(Traffic::uncounted());
         let (mut answer, mut absent) = (None, Vec::new());
         let found = discovery::find_seeds(seeds).await;
         let share = PROOF_TIMEOUT / u32::try_from(found.len().max(1)).unwrap_or(u32::MAX);
         for seed in found {
-            let place = NodeDiscovery::new(seed.clone(), None);
-            let pool = Pool::new(0, place, credentials.clone(), Arc::clone(&uncounted));
+            let pool = Pool::uncounted(0, &seed, credentials.clone());
             if let Err(error) = pool.open_ahead(Instant::now() + share).await {
                 absent.push(error.to_string());
                 continue;
@@ -462,7 +445,7 @@ impl NodeLifecycle {
     }
 
     fn absent(&self) -> ProposeError {
-        if self.closed.load(Ordering::Acquire) {
+        if self.closing.is_cancelled() {
             ProposeError::ShuttingDown
         } else if self.arriving.is_some() {
             ProposeError::NoLeader
@@ -488,7 +471,7 @@ impl NodeLifecycle {
     }
 
     fn unclustered_status(&self) -> NodeStatus {
-        if let Some(status) = self.parked_status() {
+        if let Some(status) = self.voiding().and_then(|voiding| voiding.status()) {
             return status;
         }
         let config = self.config.load();

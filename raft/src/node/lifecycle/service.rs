@@ -1,40 +1,64 @@
-//! Handles client requests, delegating to the member once it runs.
+//! Dispatches the requests of clients to the member's parts, and answers them itself until the member runs.
 
-use std::sync::PoisonError;
-use std::sync::atomic::Ordering;
+use std::future::ready;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use adapter::snapshot::Digest;
 use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
 use conf::Consistency;
+use tokio::time::Instant;
 
 use super::NodeLifecycle;
 use crate::apply::read_view::DigestError;
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::committed::{Committed, LateReplies};
 use crate::disk_space::Room;
+use crate::election::leadership::STATUS_TIMEOUT;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{AdminService, BackupService, DataService, Lead, VoidTarget, Voided};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
+use crate::network::path;
+use crate::network::pool::CallError;
 use crate::network::proxies::{Proxies, Unanswered};
+use crate::node::member::saving::snapshot_all;
+use crate::node::member::{Member, acknowledgements, metrics, report};
+use crate::replica::Replica;
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
-use crate::version;
+use crate::{repair, version};
 
-impl DataService for NodeLifecycle {
-    fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
+impl NodeLifecycle {
+    fn submit(
+        &self,
+        commands: CommandBuffer,
+        late: Option<LateReplies>,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
         match self.member.get() {
-            Some(member) => DataService::propose(&**member, commands),
+            Some(member) => member.propose(commands, late),
             None => Box::pin(async {
-                match self.soon().await {
-                    Some(member) => DataService::propose(&**member, commands).await,
-                    None => Err(self.absent()),
-                }
+                self.soon().await.ok_or_else(|| self.absent())?.propose(commands, late).await
             }),
         }
+    }
+
+    fn replica(&self) -> Option<&Replica> {
+        self.member.get().map(|member| &*member.replica)
+    }
+
+    /// The member, for a membership change.
+    fn running(&self) -> Result<&Arc<Member>, ChangeError> {
+        self.member.get().ok_or_else(|| self.absent_change())
+    }
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl DataService for NodeLifecycle {
+    fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
+        self.submit(commands, None)
     }
 
     fn propose_tracked(
@@ -42,69 +66,56 @@ impl DataService for NodeLifecycle {
         commands: CommandBuffer,
         late: LateReplies,
     ) -> Boxed<'_, Result<Committed, ProposeError>> {
-        Box::pin(async {
-            match self.soon().await {
-                Some(member) => member.propose_tracked(commands, late).await,
-                None => Err(self.absent()),
-            }
-        })
+        self.submit(commands, Some(late))
     }
 
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>> {
-        match self.member.get() {
-            Some(member) => member.read_barrier(consistency, seen),
-            None => Box::pin(async move {
-                match self.soon().await {
-                    Some(member) => member.read_barrier(consistency, seen).await,
-                    None => Err(self.absent_read()),
-                }
-            }),
-        }
+        Box::pin(async move {
+            let member = self.soon().await.ok_or_else(|| self.absent_read())?;
+            if member.replica.elections.is_removed() && consistency != Consistency::Eventual {
+                return Err(ReadError::NoCluster);
+            }
+            member.reads.barrier(consistency, seen).await
+        })
     }
 
     fn seen_upto(&self) -> u64 {
-        self.member.get().map_or(0, |member| member.seen_upto())
+        self.member.get().map_or(0, |member| member.reads.seen_upto())
     }
 
     fn wait_applied(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
-        match self.member.get() {
-            Some(member) => member.wait_applied(index, timeout),
-            None => Box::pin(std::future::ready(index == 0)),
-        }
+        let Some(member) = self.member.get() else { return Box::pin(ready(index == 0)) };
+        Box::pin(member.reads.wait_applied(index, timeout))
     }
 
     fn wait_replicated(&self, index: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize> {
-        match self.member.get() {
-            Some(member) => member.wait_replicated(index, wanted, timeout),
-            None => Box::pin(std::future::ready(0)),
-        }
+        let Some(replica) = self.replica() else { return Box::pin(ready(0)) };
+        Box::pin(acknowledgements::acknowledged(replica, index, wanted, timeout))
     }
 
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
-        match self.member.get() {
-            Some(member) => member.wait_synced(index, timeout),
-            None => Box::pin(std::future::ready(index == 0)),
-        }
+        let Some(member) = self.member.get() else { return Box::pin(ready(index == 0)) };
+        Box::pin(acknowledgements::synced(&member.replica, &member.reads, index, timeout))
     }
 
     fn now_ms(&self) -> u64 {
-        self.member.get().map_or_else(|| self.adapter.applied().now_ms, |member| member.now_ms())
+        self.replica().map_or_else(|| self.adapter.applied().now_ms, |replica| replica.clock.now_ms())
     }
 
     fn adapter(&self) -> &dyn Adapter {
-        self.member.get().map_or(&*self.adapter, |member| member.adapter())
+        self.replica().map_or(&*self.adapter, |replica| &*replica.adapter)
     }
 
     fn room(&self) -> Room {
-        self.member.get().map_or(Room::Enough, |member| member.room())
+        self.replica().map_or(Room::Enough, |replica| replica.log.space().for_clients())
     }
 
     fn disk_headroom(&self) -> u64 {
-        self.member.get().map_or(u64::MAX, |member| member.disk_headroom())
+        self.replica().map_or(u64::MAX, |replica| replica.log.space().quorum_headroom.get())
     }
 
     fn cluster_version(&self) -> u16 {
-        self.member.get().map_or(version::FIRST, |member| DataService::cluster_version(&**member))
+        self.replica().map_or(version::FIRST, Replica::cluster_version)
     }
 
     fn proxies(&self) -> &Proxies {
@@ -112,7 +123,7 @@ impl DataService for NodeLifecycle {
     }
 
     fn others(&self) -> Vec<NodeId> {
-        self.member.get().map_or_else(Vec::new, |member| DataService::others(&**member))
+        self.replica().map_or_else(Vec::new, |replica| replica.leadership.others())
     }
 
     fn ask(
@@ -121,38 +132,40 @@ impl DataService for NodeLifecycle {
         question: Bytes,
         timeout: Duration,
     ) -> Boxed<'_, Result<Bytes, Unanswered>> {
-        match self.member.get() {
-            Some(node) => DataService::ask(&**node, member, question, timeout),
-            None => Box::pin(std::future::ready(Err(Unanswered::NotSent))),
-        }
+        Box::pin(async move {
+            let pool = self.replica().and_then(|replica| replica.leadership.peer(member));
+            let pool = pool.ok_or(Unanswered::NotSent)?;
+            let answer = pool.call(path::PROXY, question, Instant::now() + timeout).await;
+            answer.map_err(|error| match error {
+                CallError::NotSent { .. } => Unanswered::NotSent,
+                _ => Unanswered::Unknown,
+            })
+        })
     }
 
     fn lead(&self) -> Lead {
-        self.member.get().map_or(Lead::Unsure, |member| member.lead())
+        self.member.get().map_or(Lead::Unsure, |member| member.cluster_map.sure_lead())
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl AdminService for NodeLifecycle {
     fn roster(&self) -> Vec<MemberStatus> {
-        self.member.get().map_or_else(Vec::new, |member| member.roster())
+        self.replica().map_or_else(Vec::new, report::known_members)
     }
 
     fn matched_index(&self, member: NodeId) -> Option<u64> {
-        self.member.get()?.matched_index(member)
+        let metrics = self.replica()?.raft.metrics();
+        metrics.borrow().replication.as_ref()?.get(&member)?.map(|matched| matched.index)
     }
 
     fn step_down(&self) -> Boxed<'_, ()> {
-        match self.member.get() {
-            Some(member) => member.step_down(),
-            None => Box::pin(std::future::ready(())),
-        }
+        let Some(member) = self.member.get() else { return Box::pin(ready(())) };
+        Box::pin(member.resignation.resign())
     }
 
     fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
-        match self.member.get() {
-            Some(member) => member.rebuild_from(source),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
+        Box::pin(async move { repair::task::request(&self.running()?.replica, source).await })
     }
 
     fn void(&self, target: VoidTarget, force: bool) -> Boxed<'_, Result<Voided, ChangeError>> {
@@ -160,66 +173,46 @@ impl AdminService for NodeLifecycle {
     }
 
     fn health_view(&self) -> HealthView {
-        match self.member.get() {
-            Some(member) => member.health_view(),
+        match self.replica() {
+            Some(replica) => replica.health.view(),
             None => self.voiding().and_then(|voiding| voiding.health_view()).unwrap_or_default(),
         }
     }
 
     fn publish_metrics(&self) {
         if let Some(member) = self.member.get() {
-            member.publish_metrics();
+            metrics::publish(&member.replica, member.leader_changes.count());
         }
     }
 
     fn status(&self) -> NodeStatus {
-        self.member.get().map_or_else(|| self.unclustered_status(), |member| member.status())
+        self.replica().map_or_else(|| self.unclustered_status(), report::node_status)
     }
 
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        match self.member.get() {
-            Some(member) => member.members(),
-            None => {
-                let node = self.unclustered_status();
-                let raft = node.raft.clone();
-                let me = MemberStatus {
-                    id: node.id,
-                    voter: self.arriving.is_some(),
-                    raft,
-                    resp: node.resp.clone(),
-                    connected_ms: 0,
-                    node: Some(node),
-                };
-                let mut all = self.arriving.as_ref().map_or_else(Vec::new, |arriving| arriving.known.clone());
-                all.push(me);
-                all.sort_by_key(|member| member.id);
-                Box::pin(async {
-                    let Some(voiding) = self.voiding() else { return all };
-                    voiding.member_statuses().await.unwrap_or(all)
-                })
-            }
+        if let Some(replica) = self.replica() {
+            return Box::pin(report::ask_members(replica, STATUS_TIMEOUT));
         }
+        let mut all = self.arriving.as_ref().map_or_else(Vec::new, |arriving| arriving.known.clone());
+        all.push(MemberStatus::of(self.unclustered_status(), self.arriving.is_some()));
+        all.sort_by_key(|member| member.id);
+        Box::pin(async {
+            let Some(voiding) = self.voiding() else { return all };
+            voiding.member_statuses().await.unwrap_or(all)
+        })
     }
 
     fn glance(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        match self.member.get() {
-            Some(member) => member.glance(),
-            None => self.members(),
-        }
+        let Some(member) = self.member.get() else { return self.members() };
+        Box::pin(member.cluster_map.members())
     }
 
     fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        match self.member.get() {
-            Some(member) => member.change_membership(change),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
+        Box::pin(async move { self.running()?.changes.change(change).await })
     }
 
     fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        match self.member.get() {
-            Some(member) => member.transfer_leadership(target),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
+        Box::pin(async move { self.running()?.changes.transfer_to(target).await })
     }
 
     fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
@@ -231,15 +224,11 @@ impl AdminService for NodeLifecycle {
     }
 
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        match self.member.get() {
-            Some(member) => AdminService::finalize_version(&**member),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
+        Box::pin(async { self.running()?.changes.finalize().await })
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {
         Box::pin(async {
-            self.closed.store(true, Ordering::Release);
             self.seeking.lock().unwrap_or_else(PoisonError::into_inner).take();
             self.closing.cancel();
             self.listener.close();
@@ -248,7 +237,7 @@ impl AdminService for NodeLifecycle {
                 let _ = arriving.ended.clone().changed().await;
             }
             if let Some(member) = self.member.get() {
-                return member.shutdown().await;
+                return member.leave().await;
             }
             if let Err(error) = self.adapter.flush().await {
                 tracing::error!(%error, "the storage could not be flushed");
@@ -258,43 +247,39 @@ impl AdminService for NodeLifecycle {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl BackupService for NodeLifecycle {
     fn make_snapshot(&self) -> Boxed<'_, ()> {
-        match self.member.get() {
-            Some(member) => member.make_snapshot(),
-            None => Box::pin(std::future::ready(())),
+        if let Some(member) = self.member.get() {
+            // openraft ignores a trigger while it builds another snapshot, so a task retries. It exits with the node.
+            crate::spawn(snapshot_all(Arc::clone(&member.replica)));
         }
+        Box::pin(ready(()))
     }
 
     fn save(&self) -> Boxed<'_, bool> {
-        match self.member.get() {
-            Some(member) => member.save(),
-            None => Box::pin(std::future::ready(false)),
-        }
+        let Some(member) = self.member.get() else { return Box::pin(ready(false)) };
+        Box::pin(snapshot_all(Arc::clone(&member.replica)))
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        match self.member.get() {
-            Some(member) => member.digest_at(index),
-            None => Box::pin(async move {
-                match self.soon().await {
-                    Some(member) => member.digest_at(index).await,
-                    None => Err(DigestError::Late { applied: 0, index }),
-                }
-            }),
-        }
+        Box::pin(async move {
+            let replica = &self.soon().await.ok_or(DigestError::Late { applied: 0, index })?.replica;
+            replica.machine.read_views.digest_at(index, replica.request_timeout()).await
+        })
     }
 
     fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
-        match self.member.get() {
-            Some(member) => member.begin_backup(),
-            None => Box::pin(async {
-                match self.soon().await {
-                    Some(member) => member.begin_backup().await,
-                    None => Err(self.absent_read().into()),
-                }
-            }),
-        }
+        Box::pin(async {
+            let member = self.soon().await.ok_or_else(|| self.absent_read())?;
+            member.reads.barrier(Consistency::Linearizable, 0).await?;
+            if member.replica.machine.watermark.is_storage_behind() {
+                return Err(TakeError::Behind);
+            }
+            let source = self.backups.source().ok_or(ReadError::NoLeader)?;
+            let (snapshot, origin) = source.snapshot().await?;
+            self.backups.begin(snapshot, origin)
+        })
     }
 
     fn backups(&self) -> &Backups {

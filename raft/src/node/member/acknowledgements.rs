@@ -3,11 +3,10 @@
 //! The leader knows how far each follower's durable log matches its own. Other nodes ask the leader, which replies once
 //! enough followers have the entry. Without a leader, a node counts only itself.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use conf::Durability;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::election::leadership::{Route, StaleLeaderTimeouts};
 use crate::network::message::Replicated;
@@ -23,107 +22,103 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The interval for polling the local log's durable index.
 const SYNC_PAUSE: Duration = Duration::from_millis(2);
 
-/// Counts and waits for the durable copies of an entry.
-pub(super) struct Acknowledgements {
-    pub(super) replica: Arc<Replica>,
-    pub(super) reads: Arc<Reads>,
+/// Waits up to `timeout` for `wanted` members besides the leader to have a committed entry. Returns how many are
+/// known to have it.
+pub(crate) async fn acknowledged(replica: &Replica, index: u64, wanted: usize, timeout: Duration) -> usize {
+    let deadline = Instant::now() + timeout;
+    let mut known = 0;
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let heard = match replica.leadership.route() {
+            Route::Here => Some(wait_for_followers(replica, index, wanted, left.min(ASK_FOR)).await),
+            Route::To(leader) => ask_leader(replica, leader, index, wanted, left.min(ASK_FOR)).await,
+            Route::Nowhere => None,
+        };
+        // A committed entry stays on a disk across leader changes, so the count never decreases.
+        known = known.max(heard.unwrap_or_else(|| usize::from(is_follower_with(replica, index))));
+        if known >= wanted || Instant::now() >= deadline {
+            return known;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
 }
 
-impl Acknowledgements {
-    /// Waits up to `patience` for `wanted` members besides the leader to have a committed entry. Returns how many are
-    /// known to have it.
-    pub(super) async fn acknowledged(&self, index: u64, wanted: usize, patience: Duration) -> usize {
-        let deadline = Instant::now() + patience;
-        let mut known = 0;
+/// Serves another node's [`acknowledged`]. Returns `None` if this node is not the leader.
+pub(super) async fn replicated_here(replica: &Replica, question: Replicated) -> Option<u32> {
+    if replica.leadership.route() != Route::Here {
+        return None;
+    }
+    let budget = Duration::from_millis(question.budget_ms.into()).min(ASK_FOR);
+    let wanted = usize::try_from(question.wanted).unwrap_or(usize::MAX);
+    u32::try_from(wait_for_followers(replica, question.index, wanted, budget).await).ok()
+}
+
+async fn wait_for_followers(replica: &Replica, index: u64, wanted: usize, timeout: Duration) -> usize {
+    let mut metrics = replica.raft.data_metrics();
+    let mut known = 0;
+    // Returns early if openraft stops.
+    let _ = tokio::time::timeout(timeout, async {
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let heard = match self.replica.leadership.route() {
-                Route::Here => Some(self.wait_for_followers(index, wanted, left.min(ASK_FOR)).await),
-                Route::To(leader) => self.ask_leader(leader, index, wanted, left.min(ASK_FOR)).await,
-                Route::Nowhere => None,
-            };
-            // A committed entry stays on a disk across leader changes, so the count never decreases.
-            known = known.max(heard.unwrap_or_else(|| usize::from(self.is_follower_with(index))));
-            if known >= wanted || Instant::now() >= deadline {
-                return known;
+            known = known.max(followers_with(replica, index, &metrics.borrow_and_update()));
+            if known >= wanted || metrics.changed().await.is_err() {
+                return;
             }
-            sleep(RETRY_PAUSE).await;
         }
-    }
+    })
+    .await;
+    known
+}
 
-    /// Serves another node's [`Self::acknowledged`]. Returns `None` if this node is not the leader.
-    pub(super) async fn replicated_here(&self, question: Replicated) -> Option<u32> {
-        if self.replica.leadership.route() != Route::Here {
-            return None;
+fn followers_with(replica: &Replica, index: u64, metrics: &openraft::metrics::RaftDataMetrics<u64>) -> usize {
+    let Some(replication) = &metrics.replication else { return 0 };
+    let has = |matched: &Option<crate::types::LogId>| matched.is_some_and(|matched| matched.index >= index);
+    replication.iter().filter(|(node, matched)| **node != replica.id && has(matched)).count()
+}
+
+/// Whether this node's copy of a committed entry counts as one replica when the leader is unreachable. With two or
+/// more voters, some node other than the leader must have the entry.
+fn is_follower_with(replica: &Replica, index: u64) -> bool {
+    replica.leadership.voters().iter().all(|config| config.len() > 1) && is_synced(replica, index)
+}
+
+async fn ask_leader(
+    replica: &Replica,
+    leader: u64,
+    index: u64,
+    wanted: usize,
+    timeout: Duration,
+) -> Option<usize> {
+    let question = Replicated {
+        index,
+        wanted: u32::try_from(wanted).unwrap_or(u32::MAX),
+        budget_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
+    };
+    let deadline = Instant::now() + timeout + TRAVEL;
+    let question = (path::REPLICATED, wire::encode(&question));
+    let answer = replica.leadership.ask(leader, question, deadline, StaleLeaderTimeouts::NONE).await.ok()?;
+    let count = wire::decode::<Option<u32>>(&answer).ok()??;
+    usize::try_from(count).ok()
+}
+
+/// Waits up to `timeout` for a committed entry to be synced to the local disk. Returns whether it is.
+pub(crate) async fn synced(replica: &Replica, reads: &Reads, index: u64, timeout: Duration) -> bool {
+    let deadline = Instant::now() + timeout;
+    if replica.config.load().raft.durability != Durability::Fsync {
+        return false;
+    }
+    let waited = timeout_at(deadline, async {
+        reads.wait_applied(index, timeout).await;
+        while !is_synced(replica, index) {
+            sleep(SYNC_PAUSE).await;
         }
-        let budget = Duration::from_millis(question.budget_ms.into()).min(ASK_FOR);
-        let wanted = usize::try_from(question.wanted).unwrap_or(usize::MAX);
-        u32::try_from(self.wait_for_followers(question.index, wanted, budget).await).ok()
-    }
+    });
+    waited.await.is_ok()
+}
 
-    async fn wait_for_followers(&self, index: u64, wanted: usize, patience: Duration) -> usize {
-        let mut metrics = self.replica.raft.data_metrics();
-        let mut known = 0;
-        // Returns early if openraft stops.
-        let _ = timeout(patience, async {
-            loop {
-                known = known.max(self.followers_with(index, &metrics.borrow_and_update()));
-                if known >= wanted || metrics.changed().await.is_err() {
-                    return;
-                }
-            }
-        })
-        .await;
-        known
-    }
-
-    fn followers_with(&self, index: u64, metrics: &openraft::metrics::RaftDataMetrics<u64>) -> usize {
-        let Some(replication) = &metrics.replication else { return 0 };
-        let has =
-            |matched: &Option<crate::types::LogId>| matched.is_some_and(|matched| matched.index >= index);
-        replication.iter().filter(|(node, matched)| **node != self.replica.id && has(matched)).count()
-    }
-
-    /// Whether this node's copy of a committed entry counts as one replica when the leader is unreachable. With two or
-    /// more voters, some node other than the leader must have the entry.
-    fn is_follower_with(&self, index: u64) -> bool {
-        self.replica.leadership.voters().iter().all(|config| config.len() > 1) && self.is_synced(index)
-    }
-
-    async fn ask_leader(&self, leader: u64, index: u64, wanted: usize, patience: Duration) -> Option<usize> {
-        let question = Replicated {
-            index,
-            wanted: u32::try_from(wanted).unwrap_or(u32::MAX),
-            budget_ms: u32::try_from(patience.as_millis()).unwrap_or(u32::MAX),
-        };
-        let deadline = Instant::now() + patience + TRAVEL;
-        let question = (path::REPLICATED, wire::encode(&question));
-        let answer =
-            self.replica.leadership.ask(leader, question, deadline, StaleLeaderTimeouts::NONE).await.ok()?;
-        let count = wire::decode::<Option<u32>>(&answer).ok()??;
-        usize::try_from(count).ok()
-    }
-
-    /// Waits up to `patience` for a committed entry to be synced to the local disk. Returns whether it is.
-    pub(super) async fn synced(&self, index: u64, patience: Duration) -> bool {
-        let deadline = Instant::now() + patience;
-        if self.replica.config.load().raft.durability != Durability::Fsync {
-            return false;
-        }
-        let waited = timeout_at(deadline, async {
-            self.reads.wait_applied(index, patience).await;
-            while !self.is_synced(index) {
-                sleep(SYNC_PAUSE).await;
-            }
-        });
-        waited.await.is_ok()
-    }
-
-    /// Whether a committed entry is on the local disk. It must also be applied, because the log may hold a different,
-    /// uncommitted entry at an unapplied index.
-    fn is_synced(&self, index: u64) -> bool {
-        self.replica.config.load().raft.durability == Durability::Fsync
-            && self.reads.applied_upto() >= index
-            && self.replica.log.durable_upto() >= index
-    }
+/// Whether a committed entry is on the local disk. It must also be applied, because the log may hold a different,
+/// uncommitted entry at an unapplied index.
+fn is_synced(replica: &Replica, index: u64) -> bool {
+    replica.config.load().raft.durability == Durability::Fsync
+        && replica.applied_index() >= index
+        && replica.log.durable_upto() >= index
 }

@@ -10,9 +10,7 @@ use std::time::Duration;
 use adapter::Backoff;
 use tokio::time::{Instant, sleep};
 
-use crate::data_id::DataId;
 use crate::election::leadership::Route;
-use crate::membership::manager::ConfigChangeManager;
 use crate::network::message::Announced;
 use crate::network::pool::CallError;
 use crate::network::wire::Malformed;
@@ -43,7 +41,7 @@ enum AnnounceError {
 }
 
 /// The addresses that this node advertises.
-pub(super) fn own_place(config: &conf::ClusterConfig) -> Peer {
+fn own_place(config: &conf::ClusterConfig) -> Peer {
     let reachable = |address: String| {
         // A wildcard address cannot be advertised.
         let is_unspecified = address.parse().is_ok_and(|at: std::net::SocketAddr| at.ip().is_unspecified());
@@ -56,110 +54,101 @@ pub(super) fn own_place(config: &conf::ClusterConfig) -> Peer {
     }
 }
 
-/// Announces this member's addresses and, on the leader, commits those of the others.
-pub(super) struct Announcer {
-    pub(super) replica: Arc<Replica>,
-    pub(super) data: DataId,
-    pub(super) manager: Arc<ConfigChangeManager>,
+/// Announces this member's addresses whenever the membership has different ones.
+pub(super) async fn run(replica: Arc<Replica>) {
+    let mut backoff = PAUSE;
+    // Each clone tracks the changes that it has seen, so all rounds share one.
+    let mut leadership = replica.leadership.clone();
+    loop {
+        if is_announced(&replica) {
+            backoff = PAUSE;
+            tokio::select! {
+                goes_on = leadership.changed() => if !goes_on { return },
+                () = sleep(CHECK_INTERVAL) => {}
+            }
+            continue;
+        }
+        match announce(&replica).await {
+            Ok(Announced::Committed) => {}
+            Ok(Announced::LedBy(_)) => {
+                tracing::debug!("no leader yet to announce this node's addresses to")
+            }
+            Ok(Announced::Refused(reason)) => {
+                tracing::info!(reason, "the leader does not accept this node's addresses yet");
+            }
+            Err(error) => tracing::debug!(%error, "cannot announce this node's addresses to the leader"),
+        }
+        sleep(backoff.next_delay()).await;
+    }
 }
 
-impl Announcer {
-    /// Announces this member's addresses whenever the membership has different ones.
-    pub(super) async fn run(self: Arc<Self>) {
-        let mut backoff = PAUSE;
-        // Each clone tracks the changes that it has seen, so all rounds share one.
-        let mut leadership = self.replica.leadership.clone();
-        loop {
-            if self.is_announced() {
-                backoff = PAUSE;
-                tokio::select! {
-                    goes_on = leadership.changed() => if !goes_on { return },
-                    () = sleep(CHECK_INTERVAL) => {}
-                }
-                continue;
-            }
-            match self.announce().await {
-                Ok(Announced::Committed) => {}
-                Ok(Announced::LedBy(_)) => {
-                    tracing::debug!("no leader yet to announce this node's addresses to")
-                }
-                Ok(Announced::Refused(reason)) => {
-                    tracing::info!(reason, "the leader does not accept this node's addresses yet");
-                }
-                Err(error) => tracing::debug!(%error, "cannot announce this node's addresses to the leader"),
-            }
-            sleep(backoff.next_delay()).await;
+/// Whether this node's entry is up to date. A non-member has no entry to update.
+fn is_announced(replica: &Replica) -> bool {
+    let Some(known) = replica.leadership.place(replica.id) else { return true };
+    known == own_place_beside(replica, &known)
+}
+
+/// This member's entry. An address that it cannot advertise keeps its `known` value.
+fn own_place_beside(replica: &Replica, known: &Peer) -> Peer {
+    let own = own_place(&replica.config.load());
+    let or = |own: String, known: &str| if own.is_empty() { known.to_owned() } else { own };
+    let (raft, resp) = (or(own.raft, &known.raft), or(own.resp, &known.resp));
+    Peer { raft, resp, target: known.target, data: Some(replica.log.data()) }
+}
+
+async fn announce(replica: &Replica) -> Result<Announced, AnnounceError> {
+    let Some(known) = replica.leadership.place(replica.id) else {
+        return Ok(Announced::Committed);
+    };
+    let place = own_place_beside(replica, &known);
+    let ask = match replica.leadership.route() {
+        Route::Here => return Ok(set_addresses(replica, replica.id, place).await),
+        Route::To(leader) => vec![leader],
+        // The leader may be unable to reach a node whose address has changed, so ask the others for the leader.
+        Route::Nowhere => replica.leadership.others(),
+    };
+    let mut last = Err(AnnounceError::NobodyToTell);
+    for node in ask {
+        last = announce_to(replica, node, &place).await;
+        if let Ok(Announced::LedBy(Some(leader))) = last
+            && leader != node
+            && leader != replica.id
+        {
+            last = announce_to(replica, leader, &place).await;
+        }
+        if !matches!(last, Err(_) | Ok(Announced::LedBy(_))) {
+            break;
         }
     }
+    last
+}
 
-    /// Whether this node's entry is up to date. A non-member has no entry to update.
-    fn is_announced(&self) -> bool {
-        let Some(known) = self.replica.leadership.place(self.replica.id) else { return true };
-        known == self.own_place_beside(&known)
+async fn announce_to(replica: &Replica, node: NodeId, place: &Peer) -> Result<Announced, AnnounceError> {
+    let pool = replica.leadership.peer(node).ok_or(AnnounceError::NoMember(node))?;
+    let deadline = Instant::now() + replica.request_timeout() + ANSWER_TIMEOUT;
+    Ok(wire::decode(&pool.call(path::ANNOUNCE, wire::encode(place), deadline).await?)?)
+}
+
+/// Handles another member's announcement.
+pub(super) async fn place_announced(replica: &Replica, node: NodeId, place: Peer) -> Announced {
+    match replica.leadership.route() {
+        Route::Here => {}
+        Route::To(leader) => return Announced::LedBy(Some(leader)),
+        Route::Nowhere => return Announced::LedBy(None),
     }
-
-    /// This member's entry. An address that it cannot advertise keeps its `known` value.
-    fn own_place_beside(&self, known: &Peer) -> Peer {
-        let own = own_place(&self.replica.config.load());
-        let or = |own: String, known: &str| if own.is_empty() { known.to_owned() } else { own };
-        let (raft, resp) = (or(own.raft, &known.raft), or(own.resp, &known.resp));
-        Peer { raft, resp, target: known.target, data: Some(self.data) }
-    }
-
-    async fn announce(&self) -> Result<Announced, AnnounceError> {
-        let Some(known) = self.replica.leadership.place(self.replica.id) else {
-            return Ok(Announced::Committed);
-        };
-        let place = self.own_place_beside(&known);
-        let ask = match self.replica.leadership.route() {
-            Route::Here => return Ok(self.set_addresses(self.replica.id, place).await),
-            Route::To(leader) => vec![leader],
-            // The leader may be unable to reach a node whose address has changed, so ask the others for the leader.
-            Route::Nowhere => self.replica.leadership.others(),
-        };
-        let mut last = Err(AnnounceError::NobodyToTell);
-        for node in ask {
-            last = self.announce_to(node, &place).await;
-            if let Ok(Announced::LedBy(Some(leader))) = last
-                && leader != node
-                && leader != self.replica.id
-            {
-                last = self.announce_to(leader, &place).await;
-            }
-            if !matches!(last, Err(_) | Ok(Announced::LedBy(_))) {
-                break;
-            }
+    for address in [&place.raft, &place.resp] {
+        let is_unknown = address.is_empty() && *address == place.resp;
+        if !is_unknown && !is_valid(address) {
+            return Announced::Refused(format!("{address:?} is not a valid address"));
         }
-        last
     }
+    set_addresses(replica, node, place).await
+}
 
-    async fn announce_to(&self, node: NodeId, place: &Peer) -> Result<Announced, AnnounceError> {
-        let pool = self.replica.leadership.peer(node).ok_or(AnnounceError::NoMember(node))?;
-        let deadline = Instant::now() + self.replica.request_timeout() + ANSWER_TIMEOUT;
-        Ok(wire::decode(&pool.call(path::ANNOUNCE, wire::encode(place), deadline).await?)?)
-    }
-
-    /// Handles another member's announcement.
-    pub(super) async fn place_announced(&self, node: NodeId, place: Peer) -> Announced {
-        match self.replica.leadership.route() {
-            Route::Here => {}
-            Route::To(leader) => return Announced::LedBy(Some(leader)),
-            Route::Nowhere => return Announced::LedBy(None),
-        }
-        for address in [&place.raft, &place.resp] {
-            let is_unknown = address.is_empty() && *address == place.resp;
-            if !is_unknown && !is_valid(address) {
-                return Announced::Refused(format!("{address:?} is not a valid address"));
-            }
-        }
-        self.set_addresses(node, place).await
-    }
-
-    async fn set_addresses(&self, node: NodeId, place: Peer) -> Announced {
-        match self.manager.set_addresses(node, place).await {
-            Ok(()) => Announced::Committed,
-            Err(error) => Announced::Refused(error.to_string()),
-        }
+async fn set_addresses(replica: &Replica, node: NodeId, place: Peer) -> Announced {
+    match replica.manager.set_addresses(node, place).await {
+        Ok(()) => Announced::Committed,
+        Err(error) => Announced::Refused(error.to_string()),
     }
 }
 

@@ -10,14 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::consensus::RaftConsensus;
 use crate::election::leadership::Route;
-use crate::health::HealthMonitor;
 use crate::integrity::{Request, ask};
-use crate::proposer::Proposer;
 use crate::proposer::throttle::Cause;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 
@@ -77,9 +74,6 @@ fn delay(time_to_catch_up: Duration) -> Duration {
 
 pub(super) struct ApplyLag {
     pub(super) replica: Arc<Replica>,
-    pub(super) health: Arc<HealthMonitor>,
-    pub(super) alarms: Arc<Alarms>,
-    pub(super) proposer: Arc<Proposer<RaftConsensus>>,
     /// The time that each follower needs to catch up, and when it has said so.
     pub(super) reports: Mutex<BTreeMap<NodeId, (Duration, Instant)>>,
 }
@@ -100,7 +94,7 @@ impl ApplyLag {
             // A storage without progress has other alarms.
             let is_alarming = lag >= ALARM_AFTER && needs.is_some();
             let detail = || format!("the storage is {} s behind the log", lag.as_secs());
-            self.alarms.set(Kind::ApplyLag, is_alarming.then(detail));
+            self.replica.alarms.set(Kind::ApplyLag, is_alarming.then(detail));
             if let Some(needs) = needs.filter(|needs| *needs > TOLERATED && !lag.is_zero())
                 && adapter.has_slow_disk()
                 && let Route::To(leader) = leadership.route()
@@ -116,11 +110,11 @@ impl ApplyLag {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|_, (_, at)| at.elapsed() < REPORT_LIFETIME);
         reports.insert(node, (needs, Instant::now()));
-        let voters = self.replica.leadership.voters();
-        let successors =
-            voters.iter().flatten().filter(|id| **id != self.replica.id && !self.health.is_down(**id));
+        let Replica { id: own, leadership, health, proposer, .. } = &*self.replica;
+        let voters = leadership.voters();
+        let successors = voters.iter().flatten().filter(|id| *id != own && !health.is_down(**id));
         let least = successors.map(|id| reports.get(id).map_or(Duration::ZERO, |(needs, _)| *needs)).min();
-        self.proposer.throttle.set(Cause::ApplyLag, delay(least.unwrap_or_default()), REPORT_LIFETIME);
+        proposer.throttle.set(Cause::ApplyLag, delay(least.unwrap_or_default()), REPORT_LIFETIME);
     }
 }
 

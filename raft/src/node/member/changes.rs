@@ -6,14 +6,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cluster_map::ClusterMap;
-use crate::consensus::RaftConsensus;
-use crate::election::state::Elections;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
-use crate::membership::manager::ConfigChangeManager;
 use crate::membership::request;
-use crate::membership::transfer::{Transfer, TransferMode};
+use crate::membership::transfer::TransferMode;
 use crate::network::path;
-use crate::network::peers::Peers;
 use crate::replica::Replica;
 use crate::types::NodeId;
 
@@ -23,10 +19,6 @@ pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Routes these requests to the leader, and runs them there.
 pub(crate) struct Changes {
     pub(super) replica: Arc<Replica>,
-    pub(super) peers: Peers,
-    pub(super) elections: Arc<Elections>,
-    pub(super) manager: Arc<ConfigChangeManager>,
-    pub(super) transfer: Arc<Transfer<RaftConsensus>>,
     pub(super) cluster_map: Arc<ClusterMap>,
 }
 
@@ -41,36 +33,37 @@ impl Changes {
     /// Accepts a change, on the leader. A node named by address must be reachable and know the secret, so a mistyped
     /// address is reported and changes nothing. The probe reveals only a nonce.
     pub(super) async fn accept_change(&self, change: &Change) -> Result<NodeId, ChangeError> {
-        if let Some((id, raft)) = self.manager.newcomer(change).await? {
-            let probed = self.peers.probe(id, &raft, Instant::now() + PROBE_TIMEOUT).await;
+        if let Some((id, raft)) = self.replica.manager.newcomer(change).await? {
+            let probed = self.replica.peers.probe(id, &raft, Instant::now() + PROBE_TIMEOUT).await;
             probed.map_err(|error| ChangeError::Unreachable(format!("{error}; nothing was changed")))?;
         }
-        self.manager.accept(change).await
+        self.replica.manager.accept(change).await
     }
 
     /// Submits a change and waits until it is complete; for an addition, until the node is a learner.
     pub(crate) async fn change(&self, change: Change) -> Result<NodeId, ChangeError> {
-        if self.elections.is_removed() {
+        if self.replica.elections.is_removed() {
             return Err(ChangeError::NoCluster);
         }
         let id = self.ask_for(&change).await?;
-        request::ended(&self.replica.leadership, &change, id, || self.manager.view()).await?;
+        request::ended(&self.replica.leadership, &change, id, || self.replica.manager.view()).await?;
         self.cluster_map.invalidate().await;
         Ok(id)
     }
 
     /// Asks the leader to raise the cluster version.
-    pub(super) async fn finalize(&self) -> Result<u16, ChangeError> {
-        if self.elections.is_removed() {
+    pub(crate) async fn finalize(&self) -> Result<u16, ChangeError> {
+        if self.replica.elections.is_removed() {
             return Err(ChangeError::NoCluster);
         }
         let timeout = self.replica.request_timeout();
         let question = (path::FINALIZE, &());
-        request::at_leader(&self.replica.leadership, timeout, question, || self.manager.finalize()).await
+        request::at_leader(&self.replica.leadership, timeout, question, || self.replica.manager.finalize())
+            .await
     }
 
     /// Transfers leadership to `target`, or to any other voter.
-    pub(super) async fn transfer_to(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
+    pub(crate) async fn transfer_to(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
         let timeout = self.replica.request_timeout();
         let here = || async { self.transfer_here(target).await };
         let leader =
@@ -80,7 +73,7 @@ impl Changes {
     }
 
     pub(super) async fn transfer_here(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        Ok(self.transfer.run(target, self.replica.request_timeout(), TransferMode::Orderly).await?)
+        Ok(self.replica.transfer.run(target, self.replica.request_timeout(), TransferMode::Orderly).await?)
     }
 
     /// Admits a node that has no data and no cluster.

@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::report::Reporter;
+use super::report::ask_members;
 use crate::election::leadership::Route;
-use crate::election::state::Elections;
 use crate::handle::Lead;
 use crate::replica::Replica;
 use crate::report::status::MemberStatus;
@@ -25,10 +24,8 @@ const MAX_AGE: Duration = Duration::from_millis(100);
 const HEARTBEATS: u32 = 2;
 
 /// The latest poll of the members.
-pub(super) struct ClusterMap {
+pub(crate) struct ClusterMap {
     replica: Arc<Replica>,
-    reporter: Arc<Reporter>,
-    elections: Arc<Elections>,
     /// When the members were last polled, and the result.
     seen: tokio::sync::Mutex<Option<(Instant, Vec<MemberStatus>)>>,
     /// The leader that did not answer, and when it was asked.
@@ -36,8 +33,8 @@ pub(super) struct ClusterMap {
 }
 
 impl ClusterMap {
-    pub(super) fn new(replica: Arc<Replica>, reporter: Arc<Reporter>, elections: Arc<Elections>) -> Self {
-        Self { replica, reporter, elections, seen: tokio::sync::Mutex::default(), doubted: Mutex::default() }
+    pub(super) fn new(replica: Arc<Replica>) -> Self {
+        Self { replica, seen: tokio::sync::Mutex::default(), doubted: Mutex::default() }
     }
 
     /// Discards the latest poll, after this node has changed the cluster.
@@ -46,7 +43,7 @@ impl ClusterMap {
     }
 
     /// All members, with the status of those that answer promptly.
-    pub(super) async fn members(&self) -> Vec<MemberStatus> {
+    pub(crate) async fn members(&self) -> Vec<MemberStatus> {
         let mut seen = self.seen.lock().await;
         if let Some((at, members)) = &*seen
             && at.elapsed() < MAX_AGE
@@ -54,7 +51,7 @@ impl ClusterMap {
             return members.clone();
         }
         let began = Instant::now();
-        let members = self.reporter.ask_members(POLL_TIMEOUT).await;
+        let members = ask_members(&self.replica, POLL_TIMEOUT).await;
         if let Route::To(leader) = self.replica.leadership.route()
             && members.iter().any(|member| member.id == leader && member.node.is_none())
         {
@@ -65,13 +62,13 @@ impl ClusterMap {
     }
 
     /// The leader, unless it is in doubt.
-    pub(super) fn sure_lead(&self) -> Lead {
+    pub(crate) fn sure_lead(&self) -> Lead {
         let leader = match self.replica.leadership.route() {
             Route::Here => return Lead::Here,
             Route::Nowhere => return Lead::Unsure,
             Route::To(leader) => leader,
         };
-        let heard = self.elections.last_heard();
+        let heard = self.replica.elections.last_heard();
         let doubted = *self.doubted.lock().unwrap_or_else(PoisonError::into_inner);
         let is_sure = heard.is_some_and(|heard| {
             heard.elapsed() <= self.replica.config.load().raft.heartbeat_interval * HEARTBEATS

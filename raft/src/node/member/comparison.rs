@@ -16,25 +16,20 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::Adapter;
 use adapter::effect_hash::SCHEME;
 use serde::de::DeserializeOwned;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::log_check::Refusal;
-use crate::history::History;
 use crate::host;
-use crate::integrity::content::Participant;
-use crate::integrity::effects::{self, EffectLog, Query};
+use crate::integrity::effects::{self, Query};
 use crate::integrity::verdict::{Answers, Verdict, judge};
 use crate::integrity::witnesses::{Standing, Witnesses};
 use crate::integrity::{Request, ask};
-use crate::network::proxies::Proxies;
 use crate::network::{NO_DIGESTS, path, wire};
-use crate::repair::task::Repair;
+use crate::repair::task::outvoted;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::start_error::StartError;
 use crate::types::NodeId;
 
@@ -47,15 +42,7 @@ const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 /// Compares this member's digests with those of the other voters.
 pub(super) struct Comparison {
     pub(super) replica: Arc<Replica>,
-    pub(super) history: Arc<History>,
-    pub(super) alarms: Arc<Alarms>,
     pub(super) refusal: Arc<Refusal>,
-    /// The storage itself, whose reads are never forwarded.
-    pub(super) storage: Arc<dyn Adapter>,
-    pub(super) effects: Arc<EffectLog>,
-    pub(super) participant: Arc<Participant>,
-    pub(super) repair: Arc<Repair>,
-    pub(super) proxies: Arc<Proxies>,
 }
 
 /// A difference between this member and others.
@@ -98,9 +85,9 @@ impl Comparison {
         loop {
             let interval = self.replica.config.load().raft.health_interval;
             sleep(interval.min(MAX_INTERVAL)).await;
-            self.storage.listeners().hash_effects(self.replica.config.load().raft.compare_effects);
+            self.replica.adapter.listeners().hash_effects(self.replica.config.load().raft.compare_effects);
             // Read before the result, which says nothing about a later copy.
-            let copy = self.repair.snapshots.unconfirmed_copy();
+            let copy = self.replica.snapshots.unconfirmed_copy();
             let pass = self.take_pass(&mut content).await;
             let entries = Finding::of(self.compare_entries().await, |index, others| {
                 format!("up to index {index}, nodes {others:?} have applied different entries")
@@ -111,7 +98,7 @@ impl Comparison {
             let effects = if quarantine.is_active() { None } else { self.compare_effects().await };
             if quarantine.is_active() || quarantine.epoch() != known_epoch {
                 (content, known_epoch) = (None, quarantine.epoch());
-                self.alarms.clear(Kind::Diverged);
+                self.replica.alarms.clear(Kind::Diverged);
                 continue;
             }
             // A majority for the effects of one entry does not settle a dispute about the log or all content.
@@ -121,10 +108,10 @@ impl Comparison {
                 (Some(copy), Some(Pass { index, confirms })) if index >= copy.index => {
                     compared_copy = Some(copy);
                     if confirms && finding.is_none() {
-                        self.repair.snapshots.confirm_copy(copy, index).await;
+                        self.replica.snapshots.confirm_copy(copy, index).await;
                     }
                 }
-                (Some(_), _) if copy != compared_copy => self.participant.hurry(),
+                (Some(_), _) if copy != compared_copy => self.replica.participant.hurry(),
                 _ => {}
             }
             self.act_on(finding).await;
@@ -137,17 +124,17 @@ impl Comparison {
 
     async fn act_on(&self, finding: Option<Finding>) {
         let Some(Finding { detail, others, is_outvoted }) = finding else {
-            return self.alarms.clear(Kind::Diverged);
+            return self.replica.alarms.clear(Kind::Diverged);
         };
-        if is_outvoted && self.repair.outvoted(detail.clone(), others).await {
+        if is_outvoted && outvoted(&self.replica, detail.clone(), others).await {
             tracing::error!(detail, "this node has diverged from the other members, and is rebuilt");
             return;
         }
-        if !self.alarms.is_raised(Kind::Diverged) {
+        if !self.replica.alarms.is_raised(Kind::Diverged) {
             tracing::warn!(detail, "replicas differ, and no majority agrees on either result");
         }
-        self.alarms.raise(Kind::Diverged, detail);
-        self.participant.hurry();
+        self.replica.alarms.raise(Kind::Diverged, detail);
+        self.replica.participant.hurry();
     }
 
     /// Asks which of `members` are witnesses. This must follow their evidence, which a copy may have preceded.
@@ -156,56 +143,59 @@ impl Comparison {
         members.retain(|member| member != id);
         let mut answers = ask::<Standing>(leadership, members, &Request::Standing, REPLY_TIMEOUT).await;
         answers.retain(|_, standing| standing.is_witness);
-        let own = self.repair.snapshots.unconfirmed_copy().is_none().then_some(*id);
+        let own = self.replica.snapshots.unconfirmed_copy().is_none().then_some(*id);
         Witnesses { voters: leadership.voters(), known: answers.into_keys().chain(own).collect() }
     }
 
     /// Replaces the finding about all content, if a pass has ended.
     async fn take_pass(&self, content: &mut Option<Finding>) -> Option<Pass> {
-        let tally = self.participant.take_result()?;
+        let tally = self.replica.participant.take_result()?;
         metrics::gauge!(LAST_PASS).set(host::unix_time().as_secs_f64());
         let witnesses = self.witnesses(tally.members()).await;
         *content = Finding::of(tally.judge(self.replica.id, &witnesses), |_, others| {
             format!("nodes {others:?} have different content; {}", tally.describe())
         });
         if tally.is_equal() {
-            self.proxies.set_compared_equal(host::unix_ms());
+            self.replica.proxies.set_compared_equal(host::unix_ms());
         }
-        let are_new = self.proxies.set_differing_keys(&tally.named);
+        let are_new = self.replica.proxies.set_differing_keys(&tally.named);
         if let Some(finding) = content {
             if are_new || finding.is_outvoted {
                 let detail = format!("{}: {}", finding.detail, tally.named.join(", "));
                 tracing::warn!(detail, "the comparison of all content has found differences");
             }
         } else {
-            self.effects.forget_upto(tally.index);
+            self.replica.machine.effects.forget_upto(tally.index);
         }
         Some(Pass { index: tally.index, confirms: tally.confirms(self.replica.id, &witnesses) })
     }
 
     async fn compare_effects(&self) -> Option<Finding> {
-        let (id, voters) = (self.replica.id, self.replica.leadership.voters());
-        let range = Some(self.effects.to_compare()).filter(|range| !range.is_empty())?;
-        let others: BTreeSet<NodeId> =
-            voters.iter().flatten().copied().filter(|other| *other != id).collect();
+        let (id, own, others) = (self.replica.id, &self.replica.machine.effects, self.other_voters());
+        let range = Some(own.to_compare()).filter(|range| !range.is_empty())?;
         let sums: BTreeMap<NodeId, (Range<u64>, u64)> =
             self.query(others.clone(), Query::Sum(range.clone())).await;
-        if sums.into_values().all(|(shared, sum)| self.effects.sum(shared).1 == sum) {
+        if sums.into_values().all(|(shared, sum)| own.sum(shared).1 == sum) {
             return None;
         }
         let mut all = self.query(others, Query::Hashes(range.clone())).await;
-        all.insert(id, self.effects.hashes(range));
+        all.insert(id, own.hashes(range));
         let verdict = effects::judge(id, &all, &self.witnesses(all.keys().copied().collect()).await);
         let (Verdict::Disputed { index, with: others } | Verdict::Outvoted { index, by: others }) = &verdict
         else {
             return None;
         };
         let commands: BTreeMap<NodeId, Vec<u16>> = self.query(others.clone(), Query::Commands(*index)).await;
-        let name = commands.values().find_map(|theirs| self.effects.differing_command(*index, theirs));
+        let name = commands.values().find_map(|theirs| own.differing_command(*index, theirs));
         let name = name.map_or_else(|| "command unknown".to_owned(), str::to_uppercase);
         Finding::of(verdict, |index, others| {
             format!("log entry {index} ({name}) had different effects on nodes {others:?}")
         })
+    }
+
+    fn other_voters(&self) -> BTreeSet<NodeId> {
+        let voters = self.replica.leadership.voters();
+        voters.iter().flatten().copied().filter(|id| *id != self.replica.id).collect()
     }
 
     async fn query<T: DeserializeOwned>(
@@ -219,21 +209,16 @@ impl Comparison {
 
     /// The verdict on the applied entries.
     async fn compare_entries(&self) -> Verdict {
-        let entries = self.history.to_compare();
-        let voters: BTreeSet<NodeId> = self.replica.leadership.voters().iter().flatten().copied().collect();
-        let (body, deadline) = (wire::encode(&(NO_DIGESTS, &entries)), Instant::now() + REPLY_TIMEOUT);
-        let mut asking = JoinSet::new();
-        for id in voters.iter().copied().filter(|id| *id != self.replica.id) {
-            let (pool, body) = (self.replica.leadership.peer(id), body.clone());
-            asking.spawn(async move {
-                let answer = pool?.call(path::DIGESTS, body, deadline).await.ok()?;
-                let (_, hashes): (Vec<Option<u64>>, _) = wire::decode(&answer).ok()?;
-                Some((id, hashes))
-            });
-        }
-        let hashes: Answers = asking.join_all().await.into_iter().flatten().collect();
+        let entries = self.replica.machine.history.to_compare();
+        let body = wire::encode(&(NO_DIGESTS, &entries)).into();
+        let answers =
+            self.replica.leadership.ask_all(self.other_voters(), path::DIGESTS, body, REPLY_TIMEOUT).await;
+        let decode = |answer: &[u8]| wire::decode::<(Vec<Option<u64>>, _)>(answer).ok();
+        let hashes: Answers =
+            answers.iter().filter_map(|(id, answer)| Some((*id, decode(answer)?.1))).collect();
         // Looked up only now: a snapshot may have replaced the content meanwhile.
-        let applied: Vec<_> = entries.into_iter().map(|index| (index, self.history.after(index))).collect();
+        let applied: Vec<_> =
+            entries.into_iter().map(|index| (index, self.replica.machine.history.after(index))).collect();
         // Equal replicas need no further request.
         match judge(&applied, &hashes, &self.witnesses(Vec::new()).await) {
             Verdict::Equal => Verdict::Equal,

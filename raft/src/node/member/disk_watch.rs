@@ -10,10 +10,9 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::disk_space::{Room, STUCK};
 use crate::election::leadership::Route;
 use crate::election::majority::is_quorum;
-use crate::health::HealthMonitor;
 use crate::host::spawn_blocking;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::snapshot::store::{Footprint, SnapshotStore};
 use crate::types::NodeId;
 
@@ -26,76 +25,67 @@ const RELEASE_EVERY: u64 = 2;
 /// A checkpoint that keeps more than this on disk by itself is renewed. It exceeds the size of its manifest.
 const MAX_PINNED_BYTES: u64 = 5 << 20;
 
-pub(super) struct DiskWatch {
-    pub(super) replica: Arc<Replica>,
-    pub(super) snapshots: SnapshotStore,
-    pub(super) alarms: Arc<Alarms>,
-    pub(super) health: Arc<HealthMonitor>,
+pub(super) async fn run(replica: Arc<Replica>) {
+    let (space, mut is_peer_full) = (replica.log.space(), false);
+    let mut release: Option<AbortOnDropHandle<()>> = None;
+    for tick in 0_u64.. {
+        space.next_dump.note_log(replica.log.appended_bytes());
+        let may_reclaim = space.measure(&replica.config, &*replica.adapter).await;
+        replica.alarms.set(Kind::DiskFull, space.alarm());
+        space.quorum_headroom.set(quorum_headroom(&replica, space.headroom.get()));
+        if tick.is_multiple_of(CHECK_PEERS_EVERY) {
+            is_peer_full =
+                replica.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
+        }
+        let is_release_due = space.is_short() && tick.is_multiple_of(RELEASE_EVERY);
+        if is_release_due && release.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+            release = Some(super::spawn(release_files(replica.snapshots.clone())));
+        }
+        let own = space.room();
+        let is_any_full = own != Room::Enough || is_peer_full;
+        space.set_for_clients(if is_any_full { room_for_clients(&replica, own).await } else { Room::Enough });
+        if may_reclaim {
+            reclaim(&replica).await;
+        }
+        space.schedule.wait().await;
+    }
 }
 
-impl DiskWatch {
-    pub(super) async fn run(self) {
-        let (space, mut is_peer_full) = (self.replica.log.space(), false);
-        let mut release: Option<AbortOnDropHandle<()>> = None;
-        for tick in 0_u64.. {
-            space.next_dump.note_log(self.replica.log.appended_bytes());
-            let may_reclaim = space.measure(&self.replica.config, &*self.replica.adapter).await;
-            self.alarms.set(Kind::DiskFull, space.alarm());
-            space.quorum_headroom.set(self.quorum_headroom(space.headroom.get()));
-            if tick.is_multiple_of(CHECK_PEERS_EVERY) {
-                is_peer_full =
-                    self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
-            }
-            let is_release_due = space.is_short() && tick.is_multiple_of(RELEASE_EVERY);
-            if is_release_due && release.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
-                release = Some(super::spawn(release_files(self.snapshots.clone())));
-            }
-            let own = space.room();
-            let is_any_full = own != Room::Enough || is_peer_full;
-            space.set_for_clients(if is_any_full { self.room_for_clients(own).await } else { Room::Enough });
-            if may_reclaim {
-                self.reclaim().await;
-            }
-            space.schedule.wait().await;
-        }
-    }
+fn quorum_headroom(replica: &Replica, own: u64) -> u64 {
+    let leader = match replica.leadership.route() {
+        Route::Here => Some(replica.id),
+        Route::To(leader) => Some(leader),
+        Route::Nowhere => None,
+    };
+    replica.health.share_headroom(own, leader, &replica.leadership.voters())
+}
 
-    fn quorum_headroom(&self, own: u64) -> u64 {
-        let leader = match self.replica.leadership.route() {
-            Route::Here => Some(self.replica.id),
-            Route::To(leader) => Some(leader),
-            Route::Nowhere => None,
-        };
-        self.health.share_headroom(own, leader, &self.replica.leadership.voters())
+/// Restricts writes if a majority would need a node whose disk is full.
+async fn room_for_clients(replica: &Replica, own: Room) -> Room {
+    let reports = replica.leadership.reports(ANSWER_TIMEOUT).await;
+    let with_room = reports.iter().filter(|(_, report)| !Kind::DiskFull.is_among(&report.status.alarms));
+    let with_room: Vec<NodeId> =
+        with_room.map(|(id, _)| *id).chain((own == Room::Enough).then_some(replica.id)).collect();
+    let is_any_full = with_room.len() <= reports.len();
+    if !is_any_full || is_quorum(&replica.leadership.voters(), &with_room) {
+        return Room::Enough;
     }
+    let (route, stuck) = (replica.leadership.route(), Kind::DiskFull.alarm(STUCK));
+    let (stuck, writing): (Vec<_>, Vec<_>) =
+        reports.iter().partition(|(_, report)| report.status.alarms.contains(&stuck));
+    let writing: Vec<NodeId> = writing.iter().map(|(id, _)| **id).chain([replica.id]).collect();
+    let has_quorum = is_quorum(&replica.leadership.voters(), &writing);
+    let is_needed_node_stuck = stuck.iter().any(|(id, _)| !has_quorum || route == Route::To(**id));
+    if is_needed_node_stuck { Room::Exhausted } else { own.max(Room::ForDeletions) }
+}
 
-    /// Restricts writes if a majority would need a node whose disk is full.
-    async fn room_for_clients(&self, own: Room) -> Room {
-        let reports = self.replica.leadership.reports(ANSWER_TIMEOUT).await;
-        let with_room = reports.iter().filter(|(_, report)| !Kind::DiskFull.is_among(&report.status.alarms));
-        let with_room: Vec<NodeId> =
-            with_room.map(|(id, _)| *id).chain((own == Room::Enough).then_some(self.replica.id)).collect();
-        let is_any_full = with_room.len() <= reports.len();
-        if !is_any_full || is_quorum(&self.replica.leadership.voters(), &with_room) {
-            return Room::Enough;
-        }
-        let (route, stuck) = (self.replica.leadership.route(), Kind::DiskFull.alarm(STUCK));
-        let (stuck, writing): (Vec<_>, Vec<_>) =
-            reports.iter().partition(|(_, report)| report.status.alarms.contains(&stuck));
-        let writing: Vec<NodeId> = writing.iter().map(|(id, _)| **id).chain([self.replica.id]).collect();
-        let has_quorum = is_quorum(&self.replica.leadership.voters(), &writing);
-        let is_needed_node_stuck = stuck.iter().any(|(id, _)| !has_quorum || route == Route::To(**id));
-        if is_needed_node_stuck { Room::Exhausted } else { own.max(Room::ForDeletions) }
-    }
-
-    /// Takes a snapshot, so that the log can be purged and compacted files can be deleted.
-    async fn reclaim(&self) {
-        let (snapshots, progress) = (self.snapshots.clone(), *self.replica.progress.borrow());
-        let Ok(footprint) = spawn_blocking(move || snapshots.footprint()).await else { return };
-        if progress.applied > progress.snapshot || is_pinning(footprint) {
-            // An error means that the node is stopping.
-            let _ = self.replica.raft.trigger().snapshot().await;
-        }
+/// Takes a snapshot, so that the log can be purged and compacted files can be deleted.
+async fn reclaim(replica: &Replica) {
+    let (snapshots, progress) = (replica.snapshots.clone(), *replica.progress.borrow());
+    let Ok(footprint) = spawn_blocking(move || snapshots.footprint()).await else { return };
+    if progress.applied > progress.snapshot || is_pinning(footprint) {
+        // An error means that the node is stopping.
+        let _ = replica.raft.trigger().snapshot().await;
     }
 }
 

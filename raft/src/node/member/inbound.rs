@@ -2,31 +2,28 @@
 
 use std::sync::Arc;
 
-use super::Member;
+use super::{Member, acknowledgements, announce, introduction, report};
 use crate::error::{OtherHistory, ProposeError, ShorterLog};
-use crate::health::HealthMonitor;
 use crate::integrity;
-use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::body::Outgoing;
 use crate::network::message::{
     Announced, Answers, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer,
-    Replicated, StatusReport, Witness,
+    Replicated, StatusReport,
 };
-use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::proposer::Waiting;
-use crate::repair::conflict;
+use crate::replica::Replica;
 use crate::report::alarms::Alarms;
 use crate::server::inbound::Inbound;
 use crate::snapshot::incoming_files::IncomingFiles;
-use crate::snapshot::store::StoreSnapshotError;
+use crate::snapshot::store::SnapshotStore;
 use crate::snapshot::transfer::fetch::{Asked, Wanted};
 use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
 use crate::time::remote_clock::Reading;
-use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
+use crate::types::{LogId, NodeId, Peer, Raft, Vote};
 
 impl Recipient for Member {
     fn raft(&self) -> &Raft {
@@ -46,57 +43,42 @@ impl Recipient for Member {
     }
 
     fn alarms(&self) -> &Alarms {
-        &self.alarms
+        &self.replica.alarms
     }
 
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
-        self.snapshots.incoming()
+    fn snapshots(&self) -> &SnapshotStore {
+        &self.replica.snapshots
     }
 
     fn incoming_files(&self) -> Option<IncomingFiles> {
-        self.snapshots.incoming_files()
-    }
-
-    fn keep_snapshot(
-        &self,
-        file: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
-        Box::pin(self.snapshots.keep(file))
+        self.replica.snapshots.incoming_files()
     }
 }
 
 impl Inbound for Member {
-    fn durable(&self) -> &Durable {
-        self.replica.log.durable()
+    fn replica(&self) -> &Replica {
+        &self.replica
     }
 
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
         self.refusal.check_log(leader, matched)
     }
 
-    fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>> {
-        Box::pin(conflict::witness(&self.replica.log, index))
-    }
-
-    fn hashes(&self, after: &[u64]) -> Vec<Option<u64>> {
-        after.iter().map(|index| self.history.after(*index)).collect()
-    }
-
     fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>> {
-        Box::pin(async move { self.rejoins.admit_replacement(join, &cluster_id).await })
+        Box::pin(async move { self.changes.admit_replacement(&self.reads, join, &cluster_id).await })
     }
 
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {
         Box::pin(async move {
             // Queue all groups before awaiting any, so that they can share an entry.
             let queue = |(deadline, group, ticket): Forwarded| match deadline.left() {
-                Some(budget) => self.proposer.queue_here(group, ticket, budget),
+                Some(budget) => self.replica.proposer.queue_here(group, ticket, budget),
                 // The deadline has passed, or refers to an earlier process of this node.
                 None => Err(ProposeError::NoLeader),
             };
             let queued: Vec<_> = groups.into_iter().map(queue).collect();
             if let Some(last) = queued.iter().flatten().map(Waiting::deadline).max() {
-                self.proposer.leave(last).await;
+                self.replica.proposer.leave(last).await;
             }
             let mut answers = Answers::with_capacity(queued.len());
             for group in queued {
@@ -125,7 +107,7 @@ impl Inbound for Member {
     }
 
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>> {
-        Box::pin(self.acknowledgements.replicated_here(question))
+        Box::pin(acknowledgements::replicated_here(&self.replica, question))
     }
 
     fn may_apply(&self, committed: Option<LogId>) -> Option<LogId> {
@@ -139,28 +121,20 @@ impl Inbound for Member {
         self.backlog.note(entry, self.replica.log.appended_bytes());
     }
 
-    fn proxies(&self) -> &Proxies {
-        &self.proxies
-    }
-
     fn report(&self, asker: NodeId) -> StatusReport {
-        self.reporter.status_report(asker)
+        report::status_report(&self.replica, asker)
     }
 
     fn introduction(&self, asker: NodeId) -> Introduction {
-        self.introducer.introduce_to(asker)
-    }
-
-    fn health(&self) -> &HealthMonitor {
-        &self.health
+        introduction::introduce_to(&self.replica, self.beginning.as_ref(), asker)
     }
 
     fn traffic(&self, from: NodeId) -> Arc<Traffic> {
-        self.peers.traffic(from)
+        self.replica.peers.traffic(from)
     }
 
     fn announced(&self, member: NodeId, place: Peer) -> Boxed<'_, Announced> {
-        Box::pin(self.announcer.place_announced(member, place))
+        Box::pin(announce::place_announced(&self.replica, member, place))
     }
 
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
@@ -169,10 +143,6 @@ impl Inbound for Member {
 
     fn fetch(&self, wanted: Wanted, arrived: Option<Head>) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(self.responder.fetch(wanted, Asked::Resumable(arrived)))
-    }
-
-    fn declines(&self, bytes: usize) -> bool {
-        self.replica.log.space().declines(bytes, || self.replica.log.free_disk_bytes())
     }
 
     fn pre_vote(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer {
@@ -191,11 +161,7 @@ impl Inbound for Member {
         Box::pin(self.changes.transfer_here(target))
     }
 
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        Box::pin(self.manager.finalize())
-    }
-
     fn view(&self) -> Option<View> {
-        self.manager.view()
+        self.replica.manager.view()
     }
 }

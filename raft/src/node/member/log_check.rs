@@ -11,14 +11,13 @@ use crate::failure;
 use crate::repair::older_copy::longer_log;
 use crate::repair::{conflict, refusal};
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::start_error::StartError;
 use crate::types::{LogId, Vote};
 
 /// Checks a leader's requests against the local log, and exits the process on a contradiction.
 pub(crate) struct Refusal {
     pub(crate) replica: Arc<Replica>,
-    pub(crate) alarms: Arc<Alarms>,
     pub(crate) resignation: Arc<Resignation>,
 }
 
@@ -43,7 +42,7 @@ impl Refusal {
         leader: Vote,
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory> {
-        if self.alarms.is_raised(Kind::Refused) {
+        if self.replica.alarms.is_raised(Kind::Refused) {
             return Err(OtherHistory);
         }
         let applied = self.replica.applied();
@@ -64,22 +63,17 @@ impl Refusal {
 
     /// Records that this node's data contradicts its cluster, and exits the process.
     pub(crate) fn refuse(&self, error: StartError) {
-        if !self.alarms.is_raised(Kind::Refused) {
+        if !self.replica.alarms.is_raised(Kind::Refused) {
             refusal::note(&self.replica.config.load().node.data_dir, &error);
             self.exit_with(error);
         }
     }
 
     fn exit_with(&self, error: StartError) {
-        self.alarms.raise(Kind::Refused, &error);
+        self.replica.alarms.raise(Kind::Refused, &error);
         self.resignation.stop_campaigning();
-        let others = self
-            .replica
-            .leadership
-            .others()
-            .into_iter()
-            .filter_map(|id| self.replica.leadership.peer(id))
-            .collect();
+        let leadership = &self.replica.leadership;
+        let others = leadership.others().into_iter().filter_map(|id| leadership.peer(id)).collect();
         crate::spawn(async move {
             refusal::announce(others, &error).await;
             failure::fail(error.to_string());

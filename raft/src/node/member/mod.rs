@@ -1,14 +1,13 @@
 //! A running cluster member.
 //!
-//! [`Member`] owns the parts and the background tasks, and dispatches requests. Each part is a type that holds its own
-//! state and the handles that it needs. No part refers back to `Member`. The parts that act on lost or wrong data
-//! are in [`crate::repair`].
+//! [`Member`] owns the parts and the background tasks. The parts share the handles of [`Replica`], and those with state
+//! of their own are types. No part refers back to `Member`. The parts that act on lost or wrong data are in
+//! [`crate::repair`].
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | [`start`] | opens the data and starts Raft |
 //! | [`wiring`] | builds the parts and spawns the tasks |
-//! | [`service`] | dispatches the requests of clients |
 //! | [`inbound`] | dispatches the requests of peers |
 //! | [`acknowledgements`] | counts the durable copies of an entry |
 //! | [`announce`] | keeps addresses in the membership up to date |
@@ -34,7 +33,7 @@
 //! | [`log_check`] | stops a member whose log contradicts its cluster |
 //! | [`rejoining`] | admits a node that replaces a member |
 
-mod acknowledgements;
+pub(super) mod acknowledgements;
 mod announce;
 mod apply_lag;
 mod changes;
@@ -47,16 +46,15 @@ mod inbound;
 mod introduction;
 pub(crate) mod log_check;
 mod majority;
-mod metrics;
+pub(super) mod metrics;
 mod pacing;
 mod prefetch;
 pub(crate) mod rejoining;
-mod report;
+pub(super) mod report;
 mod resignation;
 mod responder;
-mod saving;
+pub(super) mod saving;
 pub(crate) mod scrub;
-mod service;
 mod start;
 mod timekeeper;
 mod watchdog;
@@ -69,39 +67,21 @@ use adapter::CommandBuffer;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::acknowledgements::Acknowledgements;
-use self::announce::Announcer;
 use self::changes::Changes;
 use self::cluster_map::ClusterMap;
-use self::introduction::Introducer;
-use self::metrics::Metrics;
-use self::report::Reporter;
 use self::resignation::Resignation;
 use self::responder::Responder;
 use super::backlog::Backlog;
 use super::campaign::Campaign;
+use super::measures::LeaderChanges;
 use super::member::log_check::Refusal;
-use super::member::rejoining::Rejoins;
 use super::reads::Reads;
-use crate::apply::read_view::ReadViews;
-use crate::backup::Backups;
 use crate::committed::{Committed, LateReplies};
-use crate::consensus::RaftConsensus;
-use crate::election::state::Elections;
 use crate::error::{ProposeError, ReadError};
-use crate::health::HealthMonitor;
-use crate::history::History;
-use crate::membership::manager::ConfigChangeManager;
-use crate::network::peers::Peers;
-use crate::network::proxies::Proxies;
-use crate::proposer::Proposer;
-use crate::repair::task::Repair;
+use crate::network::message::InitialState;
 use crate::replica::Replica;
 use crate::replication::commits::Commits;
-use crate::report::alarms::Alarms;
-use crate::snapshot::store::SnapshotStore;
 use crate::task::boxed::Boxed;
-use crate::time::log_clock::LogClock;
 
 /// How long a shutdown waits for the writes in flight.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,61 +90,36 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running member.
 pub(super) struct Member {
-    replica: Arc<Replica>,
-
-    // Writes and reads.
-    proposer: Arc<Proposer<RaftConsensus>>,
-    reads: Arc<Reads>,
-    clock: Arc<LogClock>,
+    pub(super) replica: Arc<Replica>,
+    pub(super) reads: Arc<Reads>,
+    pub(super) resignation: Arc<Resignation>,
+    pub(super) changes: Changes,
+    pub(super) cluster_map: Arc<ClusterMap>,
+    pub(super) leader_changes: Arc<LeaderChanges>,
+    /// The cluster's initial state, if this member is a founder.
+    beginning: Option<InitialState>,
     commits: Arc<Commits>,
     backlog: Backlog,
-    acknowledgements: Acknowledgements,
-
-    // Peers, elections and membership.
-    peers: Peers,
-    proxies: Arc<Proxies>,
-    elections: Arc<Elections>,
     campaign: Arc<Campaign>,
-    resignation: Arc<Resignation>,
-    manager: Arc<ConfigChangeManager>,
-    changes: Arc<Changes>,
-    rejoins: Rejoins,
-    announcer: Arc<Announcer>,
-    introducer: Introducer,
-
-    // Snapshots and integrity.
-    read_views: Arc<ReadViews>,
-    snapshots: SnapshotStore,
-    backups: Backups,
-    history: Arc<History>,
     refusal: Arc<Refusal>,
     responder: Responder,
-    repair: Arc<Repair>,
-
-    // Monitoring.
-    health: Arc<HealthMonitor>,
-    alarms: Arc<Alarms>,
-    reporter: Arc<Reporter>,
-    cluster_map: Arc<ClusterMap>,
-    metrics: Metrics,
-
     /// Aborted on shutdown, or when the member is dropped.
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
 impl Member {
-    fn propose_as_member(
+    pub(super) fn propose(
         &self,
         commands: CommandBuffer,
         late: Option<LateReplies>,
     ) -> Boxed<'_, Result<Committed, ProposeError>> {
-        if self.elections.is_removed() {
+        if self.replica.elections.is_removed() {
             return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
         }
         if self.replica.progress.borrow().is_loading() {
             return Box::pin(async move {
                 match self.reads.loaded().await {
-                    Ok(()) => self.propose_as_member(commands, late).await,
+                    Ok(()) => self.propose(commands, late).await,
                     Err(ReadError::Loading) => Err(ProposeError::Loading),
                     Err(_) => Err(ProposeError::NoLeader),
                 }
@@ -172,17 +127,17 @@ impl Member {
         }
         if self.replica.adapter.reads_wait() {
             return Box::pin(async move {
-                prefetch::prefetch(&self.replica, &self.health, &commands, self.clock.now_ms()).await;
-                self.proposer.propose_tracked(commands, late).await
+                prefetch::prefetch(&self.replica, &commands).await;
+                self.replica.proposer.propose_tracked(commands, late).await
             });
         }
-        Box::pin(self.proposer.propose_tracked(commands, late))
+        Box::pin(self.replica.proposer.propose_tracked(commands, late))
     }
 
     /// Drains in-flight writes, transfers leadership, stops Raft and closes the storage.
-    async fn leave(&self) {
-        self.proposer.close();
-        self.proposer.drain(Instant::now() + DRAIN_TIMEOUT).await;
+    pub(super) async fn leave(&self) {
+        self.replica.proposer.close();
+        self.replica.proposer.drain(Instant::now() + DRAIN_TIMEOUT).await;
         if !self.resignation.begin_stopping() {
             return;
         }

@@ -10,7 +10,6 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::apply::applying::MAX_RUN_WAIT;
-use crate::health::HealthMonitor;
 use crate::integrity::{Request, ask};
 use crate::replica::Replica;
 
@@ -20,22 +19,17 @@ pub(super) const MAX_LAG: Duration = Duration::from_millis(100);
 const PEER_GRACE: Duration = Duration::from_secs(1);
 
 /// Returns when the reachable members are ready to apply the commands, or have had enough time.
-pub(super) async fn prefetch(
-    replica: &Replica,
-    health: &HealthMonitor,
-    commands: &CommandBuffer,
-    now_ms: u64,
-) {
-    let began = Instant::now();
+pub(super) async fn prefetch(replica: &Replica, commands: &CommandBuffer) {
+    let (began, now_ms) = (Instant::now(), replica.clock.now_ms());
     let Some(local) = replica.adapter.prefetch(commands, now_ms).await else { return };
     let request = Request::Prefetch {
-        index: replica.applied().map_or(0, |applied| applied.index),
+        index: replica.applied_index(),
         commands: Bytes::copy_from_slice(commands.bytes()),
         count: commands.count(),
         now_ms,
     };
     let (leadership, mut peers) = (replica.leadership.clone(), replica.leadership.others());
-    peers.retain(|peer| !health.is_down(*peer));
+    peers.retain(|peer| !replica.health.is_down(*peer));
     // A task of its own, because the local work may block this one.
     let remote = crate::spawn(async move { ask::<()>(&leadership, peers, &request, MAX_RUN_WAIT).await });
     let remote = AbortOnDropHandle::new(remote);

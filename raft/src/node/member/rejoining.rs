@@ -7,27 +7,18 @@ use tokio::time::Instant;
 
 use super::changes::{Changes, PROBE_TIMEOUT};
 use crate::membership::change::{Change, ChangeError, Join, Joined};
-use crate::network::peers::Peers;
 use crate::node::reads::Reads;
-use crate::replica::Replica;
 use crate::types::{NodeId, Peer, TargetRole};
 
 /// An id that no member has, so that only a node without a cluster passes a probe for it.
 const NOBODY: NodeId = NodeId::MAX;
 
-/// Admits nodes that replace a member at the same address.
-pub(crate) struct Rejoins {
-    pub(crate) replica: Arc<Replica>,
-    pub(crate) changes: Arc<Changes>,
-    pub(crate) peers: Peers,
-    pub(crate) reads: Arc<Reads>,
-}
-
-impl Rejoins {
+impl Changes {
     /// Replaces the member at the joining node's address with that node, under a new id. `cluster_id` is the node's
     /// configured cluster id, or empty.
     pub(crate) async fn admit_replacement(
         &self,
+        reads: &Arc<Reads>,
         join: Join,
         cluster_id: &str,
     ) -> Result<Joined, ChangeError> {
@@ -37,17 +28,17 @@ impl Rejoins {
         }
         // A refusal is final, so it must not come from a member that lags.
         if self.replica.leadership.leader().is_none()
-            || self.reads.barrier(Consistency::Linearizable, 0).await.is_err()
+            || reads.barrier(Consistency::Linearizable, 0).await.is_err()
         {
             return Err(ChangeError::NoLeader);
         }
-        self.changes.check_version(&join)?;
+        self.check_version(&join)?;
         let membership = self.replica.leadership.metrics().membership_config.membership().clone();
         let there: Vec<(&NodeId, &Peer)> =
             membership.nodes().filter(|(_, peer)| peer.raft == join.raft).collect();
         let Some(&(&old, peer)) = there.last() else { return refused("no member has this node's address") };
         // A copy of a member's configuration on another machine must not evict that member.
-        let probed = self.peers.probe(NOBODY, &join.raft, Instant::now() + PROBE_TIMEOUT).await;
+        let probed = self.replica.peers.probe(NOBODY, &join.raft, Instant::now() + PROBE_TIMEOUT).await;
         probed
             .map_err(|error| ChangeError::Unreachable(format!("the node is not at its address: {error}")))?;
 
@@ -57,19 +48,18 @@ impl Rejoins {
             // An earlier replacement may have acknowledged entries before it lost its data too.
             _ if there.len() > 1 => {
                 if !votes {
-                    self.changes.change(Change::Remove { id: old, force: false }).await?;
+                    self.change(Change::Remove { id: old, force: false }).await?;
                 }
                 return Err(ChangeError::Busy("an earlier replacement is still in progress".to_owned()));
             }
             TargetRole::Voter if votes => {
-                self.changes.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
+                self.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
             }
             TargetRole::Voter | TargetRole::Learner if !votes => {
-                self.changes.change(Change::Remove { id: old, force: false }).await?;
-                let id =
-                    self.changes.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
+                self.change(Change::Remove { id: old, force: false }).await?;
+                let id = self.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
                 if peer.target == TargetRole::Learner {
-                    self.changes.ask_for(&Change::Demote { id, force: false }).await?;
+                    self.ask_for(&Change::Demote { id, force: false }).await?;
                 }
                 id
             }
@@ -80,6 +70,6 @@ impl Rejoins {
             new = id,
             "a member without usable data is replaced by a new node at its address"
         );
-        Ok(self.changes.joined(id))
+        Ok(self.joined(id))
     }
 }

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::consensus::RaftConsensus;
 use crate::election::leadership::Route;
 use crate::membership::change::TransferError;
-use crate::membership::transfer::{Transfer, TransferMode};
-use crate::network::proxies::{Leader, LeaderPlace, Proxies};
+use crate::membership::transfer::TransferMode;
+use crate::network::proxies::{Leader, LeaderPlace};
 use crate::replica::Replica;
 use crate::types::NodeId;
 
@@ -22,40 +21,22 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Whether this member still wants to lead.
 pub(crate) struct Resignation {
     replica: Arc<Replica>,
-    transfer: Arc<Transfer<RaftConsensus>>,
-    proxies: Arc<Proxies>,
     /// A shutdown has begun.
-    stopping: Arc<AtomicBool>,
+    pub(super) stopping: Arc<AtomicBool>,
     /// This member does not stand for election, temporarily or for good.
-    yielding: Arc<AtomicBool>,
+    pub(super) yielding: Arc<AtomicBool>,
     /// A shutdown has made its one attempt to transfer leadership.
     has_resigned: AtomicBool,
 }
 
 impl Resignation {
-    pub(super) fn new(
-        replica: Arc<Replica>,
-        transfer: Arc<Transfer<RaftConsensus>>,
-        proxies: Arc<Proxies>,
-    ) -> Self {
+    pub(super) fn new(replica: Arc<Replica>) -> Self {
         Self {
             replica,
-            transfer,
-            proxies,
             stopping: Arc::default(),
             yielding: Arc::default(),
             has_resigned: AtomicBool::new(false),
         }
-    }
-
-    /// The flag that is set once a shutdown has begun.
-    pub(super) fn stopping_flag(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.stopping)
-    }
-
-    /// The flag that is set while this member must not stand for election.
-    pub(super) fn yielding_flag(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.yielding)
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -72,14 +53,14 @@ impl Resignation {
     }
 
     /// Stops standing for election and transfers leadership. A shutdown makes one attempt.
-    pub(super) async fn resign(&self) {
+    pub(crate) async fn resign(&self) {
         self.stop_campaigning();
         if self.replica.leadership.route() == Route::Here && !self.has_resigned.swap(true, Ordering::AcqRel) {
-            self.hand_over(self.transfer.successors().await, TransferMode::Orderly).await;
+            self.hand_over(self.replica.transfer.successors().await, TransferMode::Orderly).await;
             if self.replica.leadership.route() != Route::Here {
                 // Wait for the successor, which the proxy announces to its clients next.
                 let is_known = |leader: &Leader| matches!(leader.place, LeaderPlace::Member(_));
-                let _ = timeout(HAND_OVER_TIMEOUT, self.proxies.leader().wait_for(is_known)).await;
+                let _ = timeout(HAND_OVER_TIMEOUT, self.replica.proxies.leader().wait_for(is_known)).await;
             }
         }
     }
@@ -94,7 +75,7 @@ impl Resignation {
     /// Lets the others elect a successor without this node, which may stand for election again afterwards.
     pub(super) async fn withdraw(&self, reason: &str) {
         let withdrawal = async {
-            if let Err(error) = self.transfer.withdraw().await {
+            if let Err(error) = self.replica.transfer.withdraw().await {
                 tracing::info!(%error, "this node has heard of no successor");
             }
         };
@@ -116,7 +97,7 @@ impl Resignation {
     /// Transfers leadership to the first of `successors` that can take it.
     async fn hand_over(&self, successors: Vec<NodeId>, manner: TransferMode) {
         for heir in successors {
-            match self.transfer.run(Some(heir), HAND_OVER_TIMEOUT, manner).await {
+            match self.replica.transfer.run(Some(heir), HAND_OVER_TIMEOUT, manner).await {
                 Ok(_) | Err(TransferError::Different | TransferError::NotLeader) => return,
                 Err(error) => {
                     tracing::info!(heir, %error, "leadership transfer failed; trying the next follower")

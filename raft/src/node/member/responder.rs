@@ -2,35 +2,27 @@
 
 use std::sync::Arc;
 
+use adapter::CommandBuffer;
 use adapter::effect_hash::SCHEME;
-use adapter::{Adapter, CommandBuffer};
 use tokio::sync::Notify;
 
 use super::apply_lag::ApplyLag;
 use super::prefetch;
 use crate::host::spawn_blocking;
 use crate::integrity::Request;
-use crate::integrity::content::Participant;
-use crate::integrity::effects::EffectLog;
-use crate::integrity::guarded::{Forwarded, Guarded};
+use crate::integrity::guarded::Forwarded;
 use crate::integrity::witnesses::Standing;
 use crate::network::body::Outgoing;
 use crate::network::wire;
 use crate::node::reads::Reads;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
-use crate::snapshot::store::SnapshotStore;
+use crate::report::alarms::Kind;
 use crate::snapshot::transfer::fetch::{Asked, Source, Wanted};
 
 pub(super) struct Responder {
     pub(super) replica: Arc<Replica>,
-    pub(super) storage: Arc<Guarded>,
     pub(super) reads: Arc<Reads>,
-    pub(super) effects: Arc<EffectLog>,
-    pub(super) participant: Arc<Participant>,
-    pub(super) snapshots: SnapshotStore,
     pub(super) lag: Arc<ApplyLag>,
-    pub(super) alarms: Arc<Alarms>,
     /// Has the scrub check the newest snapshot.
     pub(super) suspect_snapshot: Arc<Notify>,
 }
@@ -38,15 +30,16 @@ pub(super) struct Responder {
 impl Responder {
     pub(super) async fn answer(&self, request: Request) -> Result<Outgoing, String> {
         self.check_storage()?;
+        let Replica { machine, participant, snapshots, quarantine, adapter, .. } = &*self.replica;
         match request {
-            Request::Effects(scheme, query) if scheme == SCHEME => Ok(self.effects.answer(query).into()),
+            Request::Effects(scheme, query) if scheme == SCHEME => Ok(machine.effects.answer(query).into()),
             Request::Effects(..) => Err("it runs another release".to_owned()),
             Request::Content(pass, step) => {
-                Ok(self.participant.answer(pass, step).await.ok_or("it has left the comparison")?.into())
+                Ok(participant.answer(pass, step).await.ok_or("it has left the comparison")?.into())
             }
             Request::Standing => {
-                let is_witness = self.snapshots.unconfirmed_copy().is_none();
-                let can_be_source = self.replica.quarantine.can_be_source();
+                let is_witness = snapshots.unconfirmed_copy().is_none();
+                let can_be_source = quarantine.can_be_source();
                 Ok(wire::encode(&Standing { is_witness, can_be_source }).into())
             }
             Request::Lagging { node, needs } => {
@@ -57,9 +50,9 @@ impl Responder {
             Request::Fetch(wanted) => self.fetch(wanted, Asked::StreamOnly).await,
             Request::Prefetch { index, commands, count, now_ms } => {
                 let commands = CommandBuffer::decode(&commands, count).map_err(|error| error.to_string())?;
-                if self.storage.reads_wait()
+                if adapter.reads_wait()
                     && self.reads.wait_applied(index, prefetch::MAX_LAG).await
-                    && let Some(fetching) = self.storage.prefetch(&commands, now_ms).await
+                    && let Some(fetching) = adapter.prefetch(&commands, now_ms).await
                 {
                     fetching.await;
                 }
@@ -69,12 +62,17 @@ impl Responder {
     }
 
     fn check_storage(&self) -> Result<(), String> {
-        if self.storage.check() { Err("its storage is corrupt or has diverged".to_owned()) } else { Ok(()) }
+        if self.replica.guarded.check() {
+            Err("its storage is corrupt or has diverged".to_owned())
+        } else {
+            Ok(())
+        }
     }
 
     async fn read(&self, reads: Forwarded) -> Result<Outgoing, String> {
         self.catch_up(reads.index).await?;
-        Ok(wire::encode(&self.storage.answer(reads).await.ok_or("its storage cannot be read")?).into())
+        let answered = self.replica.guarded.answer(reads).await.ok_or("its storage cannot be read")?;
+        Ok(wire::encode(&answered).into())
     }
 
     pub(super) async fn fetch(
@@ -83,22 +81,23 @@ impl Responder {
         asked: Asked,
     ) -> Result<Outgoing, String> {
         self.check_storage()?;
+        let Replica { raft, adapter, alarms, .. } = &*self.replica;
         // Content that may be wrong must not replace another.
-        if !is_chosen && self.alarms.is_raised(Kind::Diverged) {
+        if !is_chosen && alarms.is_raised(Kind::Diverged) {
             return Err("its content is disputed".to_owned());
         }
         self.catch_up(index).await?;
-        let snapshots = self.snapshots.clone();
+        let snapshots = self.replica.snapshots.clone();
         match spawn_blocking(move || Source::open(&snapshots, index))
             .await
             .map_err(|error| error.to_string())?
         {
             Ok(Some(source)) => Ok(source.body(asked, Arc::clone(&self.suspect_snapshot))),
-            Ok(None) if self.alarms.is_raised(Kind::SnapshotFailed) || !self.replica.adapter.health().ok => {
+            Ok(None) if alarms.is_raised(Kind::SnapshotFailed) || !adapter.health().ok => {
                 Err("it cannot create a snapshot".to_owned())
             }
             Ok(None) => {
-                self.replica.raft.trigger().snapshot().await.map_err(|error| error.to_string())?;
+                raft.trigger().snapshot().await.map_err(|error| error.to_string())?;
                 Ok(Vec::new().into())
             }
             Err(error) => {

@@ -1,13 +1,12 @@
 //! Takes a snapshot that covers everything applied at the time of the request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::apply::Progress;
-use crate::snapshot::store::SnapshotStore;
-use crate::types::Raft;
+use crate::replica::Replica;
 
 /// How long to wait for the snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -16,16 +15,13 @@ const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits for a snapshot of everything applied so far and returns whether it exists. The first failed attempt ends the
 /// wait, although the node keeps retrying.
-pub(super) async fn snapshot_all(
-    raft: Raft,
-    snapshots: SnapshotStore,
-    mut progress: watch::Receiver<Progress>,
-) -> bool {
+pub(crate) async fn snapshot_all(replica: Arc<Replica>) -> bool {
+    let mut progress = replica.progress.clone();
     let (wanted, deadline) = (progress.borrow().applied, Instant::now() + SNAPSHOT_TIMEOUT);
     let is_there = |progress: &Progress| progress.snapshot >= wanted;
-    let mut failures = snapshots.retry_now();
+    let mut failures = replica.snapshots.retry_now();
     while !is_there(&progress.borrow()) {
-        if Instant::now() > deadline || raft.trigger().snapshot().await.is_err() {
+        if Instant::now() > deadline || replica.raft.trigger().snapshot().await.is_err() {
             return false;
         }
         // The sender lives as long as the member.

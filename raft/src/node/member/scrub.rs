@@ -21,7 +21,7 @@ use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
 use crate::repair::corruption;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::snapshot::store::SnapshotStore;
 use crate::types::NodeId;
 
@@ -79,8 +79,6 @@ fn scrub(snapshots: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage
 /// Runs scrubs and repairs what they find.
 pub(super) struct Scrubber {
     pub(super) replica: Arc<Replica>,
-    pub(super) snapshots: SnapshotStore,
-    pub(super) alarms: Arc<Alarms>,
     pub(super) resignation: Arc<Resignation>,
 }
 
@@ -96,7 +94,7 @@ impl Scrubber {
             let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
             if is_due || is_suspect {
                 let (quarantine, epoch) = (&self.replica.quarantine, self.replica.quarantine.epoch());
-                let (snapshots, log) = (self.snapshots.clone(), self.replica.log.reader());
+                let (snapshots, log) = (self.replica.snapshots.clone(), self.replica.log.reader());
                 // Act only on corruption that a second read confirms.
                 let confirmed =
                     move || scrub(&snapshots, &log, is_due).and_then(|_| scrub(&snapshots, &log, is_due));
@@ -115,7 +113,7 @@ impl Scrubber {
                     Some(Damage::Snapshot(detail)) => self.renew_snapshot(&detail).await,
                     None => {}
                 }
-                self.alarms.set(Kind::Corrupt, corrupt_log.as_ref());
+                self.replica.alarms.set(Kind::Corrupt, corrupt_log.as_ref());
             }
             if let Some(detail) = &corrupt_log
                 && self.can_be_rebuilt().await
@@ -127,8 +125,8 @@ impl Scrubber {
 
     /// Returns when a corrupt snapshot has been replaced.
     async fn renew_snapshot(&self, detail: &str) {
-        self.alarms.raise(Kind::Corrupt, detail);
-        let mut made = self.snapshots.made();
+        self.replica.alarms.raise(Kind::Corrupt, detail);
+        let mut made = self.replica.snapshots.made();
         while self.replica.raft.trigger().snapshot().await.is_ok() && !made.has_changed().unwrap_or(true) {
             if timeout(CHECK_INTERVAL, made.changed()).await.is_ok() {
                 break;

@@ -45,7 +45,7 @@ impl Member {
         adapter: Arc<dyn Adapter>,
         listener: PeerListener,
         proxies: Arc<Proxies>,
-        backups: Backups,
+        backups: &Backups,
         publish: &(dyn Fn(Weak<Voiding>) + Sync),
     ) -> Result<Arc<Self>, StartError> {
         let config = &ClusterConfig::clone(&live.load());
@@ -76,29 +76,20 @@ impl Member {
         let passed = Box::pin(voiding.pass_crash(&monitor, &mut opened.state_machine, &mut opened.log)).await;
         passed.inspect_err(|_| corruption::note_if_log_corrupt(config, &opened.log))?;
         let Opened { log, state_machine, applied, .. } = opened;
-        let (progress, rebuilder, machine) =
-            (state_machine.progress(), state_machine.rebuilder(), state_machine.machine());
-        let (read_views, snapshots, busy) =
-            (state_machine.read_views(), state_machine.snapshots(), state_machine.busy());
-        let (awaited, alarms) = (state_machine.awaited(), state_machine.alarms());
-
-        let (history, effects, quarantine) =
-            (state_machine.history(), state_machine.effects(), state_machine.quarantine());
+        let (rebuilder, machine) = (state_machine.rebuilder(), state_machine.machine());
         let raft_config = Arc::new(openraft_config(config, &cluster_id, elections.promise())?);
-        let interval = config.raft.heartbeat_interval;
         let lease = Arc::new(Lease::new(id, &config.raft));
-        let (votes, watermark) = (Arc::clone(&elections), state_machine.watermark());
         let commits = Arc::<Commits>::default();
         let network = RaftNetworkClients::new(
             peers.clone(),
-            interval,
-            votes,
+            config.raft.heartbeat_interval,
+            Arc::clone(&elections),
             Arc::clone(&lease),
-            (Arc::clone(&watermark), Arc::clone(&commits), Arc::clone(log.durable())),
+            (Arc::clone(&machine.watermark), Arc::clone(&commits), Arc::clone(log.durable())),
         )
         .with_pipelining(log.reader(), config.raft.pipeline_threshold);
-        let (matched, contact) = (network.matched(), network.contact());
-        let failed_snapshots = network.failed_snapshots();
+        let (matched, contact) = (Arc::clone(&network.matched), Arc::clone(&network.contact));
+        let failed_snapshots = Arc::clone(&network.failed_snapshots);
         let (deferring_log, state_machine) = apply_queue::bounded(log.clone(), state_machine, &adapter);
         let raft = Raft::new(id, raft_config, network, deferring_log, state_machine)
             .await
@@ -113,39 +104,13 @@ impl Member {
             listening_at,
             peers.clone(),
             Arc::clone(&clock),
-            Arc::clone(&alarms),
+            Arc::clone(&machine.alarms),
         )
         .await;
-        let parts = Components {
-            id,
-            data: log.data(),
-            beginning,
-            live,
-            adapter,
-            clock,
-            busy,
-            awaited,
-            raft,
-            log,
-            peers: peers.clone(),
-            lease,
-            health,
-            alarms,
-            elections,
-            progress,
-            watermark,
-            commits,
-            read_views,
-            machine,
-            snapshots,
-            history,
-            effects,
-            quarantine,
-            failed_snapshots,
-            proxies,
-            backups,
-        };
-        let member = parts.assemble();
+        let peers = peers.clone();
+        let parts =
+            Components { id, live, raft, log, machine, peers, elections, lease, clock, health, proxies };
+        let member = Self::new(parts.assemble(), beginning, commits, failed_snapshots);
         contact.attach(member.replica.leadership.clone());
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
         member.spawn_tasks(serving, matched);
@@ -154,14 +119,7 @@ impl Member {
         member.replica.adapter.join(Arc::new(Access { own, replica: Arc::downgrade(&member.replica) }));
         member.tasks().extend([spawn(rebuilder.run()), agreeing]);
         if config.cluster.size > 0 {
-            let leadership = member.replica.leadership.clone();
-            let has_leader = move || leadership.leader().is_some();
-            member.tasks().push(spawn(removal::watch(
-                member.replica.config.clone(),
-                id,
-                cluster_id,
-                has_leader,
-            )));
+            member.tasks().push(spawn(removal::watch(Arc::clone(&member.replica))));
         }
         // A restored node already has a membership.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {

@@ -7,19 +7,16 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::resignation::Resignation;
-use crate::consensus::RaftConsensus;
 use crate::election::leadership::Route;
 use crate::election::majority::{self, is_quorum};
-use crate::health::HealthMonitor;
-use crate::membership::transfer::{Transfer, is_fit};
+use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
 use crate::node::fitness::{
     SLOW_WRITE, STALLED_AFTER, Wait, better_connected, quorum_round_trip, writes_faster,
 };
-use crate::node::reads::applied_index;
 use crate::read::lease::Lease;
 use crate::replica::Replica;
-use crate::report::alarms::{Alarms, Kind};
+use crate::report::alarms::Kind;
 use crate::snapshot::transfer::protocol;
 use crate::types::NodeId;
 
@@ -62,10 +59,6 @@ impl Outage {
 /// Checks this member's disk, storage and links periodically.
 pub(super) struct Watchdog {
     pub(super) replica: Arc<Replica>,
-    pub(super) alarms: Arc<Alarms>,
-    pub(super) health: Arc<HealthMonitor>,
-    pub(super) lease: Arc<Lease>,
-    pub(super) transfer: Arc<Transfer<RaftConsensus>>,
     pub(super) resignation: Arc<Resignation>,
 }
 
@@ -75,16 +68,17 @@ impl Watchdog {
         let mut stall = Outage::default();
         loop {
             sleep(INTERVAL).await;
-            let applied = applied_index(&self.replica.progress.borrow());
+            let applied = self.replica.applied_index();
             let committed = self.replica.log.committed().map_or(0, |committed| committed.index);
             wait = Wait::next(wait, applied, committed, INTERVAL);
             let storage = self.replica.adapter.health();
             outage.record(storage.ok);
             self.check_compactions(&mut stall);
-            self.alarms.expire_progress(protocol::STALLED_AFTER);
+            self.replica.alarms.expire_progress(protocol::STALLED_AFTER);
             // A quarantine has its own alarm, and is not transient.
             let is_quarantined = self.replica.quarantine.is_active();
-            self.alarms
+            self.replica
+                .alarms
                 .set(Kind::StorageDown, (outage.needs_alarm() && !is_quarantined).then_some(storage.detail));
             let leads = self.replica.leadership.route() == Route::Here;
             self.check_fitness(wait, applied, leads && (is_quarantined || outage.needs_handover())).await;
@@ -100,13 +94,13 @@ impl Watchdog {
         stall.record(!engine.is_write_stalled || self.replica.adapter.is_out_of_space());
         let detail =
             || format!("the storage slows writes, with {} MiB to compact", engine.compaction_debt >> 20);
-        self.alarms.set(Kind::CompactionStall, stall.needs_alarm().then(detail));
+        self.replica.alarms.set(Kind::CompactionStall, stall.needs_alarm().then(detail));
     }
 
     async fn yield_to_fit(&self, reason: &str) {
         let reports = self.replica.leadership.reports(REPORT_TIMEOUT).await;
         let (mut successors, fit) =
-            (self.transfer.rank(&reports), select(&reports, |report| is_fit(&report.status)));
+            (self.replica.transfer.rank(&reports), select(&reports, |report| is_fit(&report.status)));
         successors.retain(|heir| fit.contains(heir));
         self.resignation.yield_to(successors, reason).await;
     }
@@ -118,7 +112,7 @@ impl Watchdog {
         let Replica { id, leadership, config, .. } = &*self.replica;
         let (voters, limit) = (leadership.voters(), config.load().raft.heartbeat_interval);
         let round_trip = |within| {
-            let appends = self.lease.round_trips(self.replica.vote(), Lease::now()?, within);
+            let appends = self.replica.lease.round_trips(self.replica.vote(), Lease::now()?, within);
             quorum_round_trip(&voters, *id, appends)
         };
         let last_round_trip = || round_trip(majority::patience(leadership) + limit);
@@ -133,7 +127,7 @@ impl Watchdog {
             }
         }
         let Some(own) = last_round_trip().filter(|own| *own >= limit) else { return true };
-        if better_connected(&voters, own, limit, &self.health.view()).is_empty() {
+        if better_connected(&voters, own, limit, &self.replica.health.view()).is_empty() {
             return true;
         }
         self.resignation.withdraw(&format!("a majority takes {} ms to answer", own.as_millis())).await;
@@ -144,21 +138,21 @@ impl Watchdog {
         let log = self.replica.log.durable();
         let hung =
             log.is_stalled(HUNG_WRITE).then(|| format!("a log write has taken more than {HUNG_WRITE:?}"));
-        self.alarms.set(Kind::StalledDisk, hung);
+        self.replica.alarms.set(Kind::StalledDisk, hung);
         let wait = wait.filter(|wait| wait.lasted >= STALLED_AFTER);
         let write = log.recent_writes().map(|writes| writes.fastest).filter(|write| *write >= SLOW_WRITE);
         let is_suspect = wait.is_some() || write.is_some() || is_unusable;
         let reports =
             if is_suspect { self.replica.leadership.reports(REPORT_TIMEOUT).await } else { Reports::new() };
 
-        let wait = wait.filter(|_| applied_index(&self.replica.progress.borrow()) == applied);
+        let wait = wait.filter(|_| self.replica.applied_index() == applied);
         let ahead = select(&reports, |report| {
             wait.is_some_and(|wait| wait.is_outrun_by(report.status.applied, report.pace))
         });
         let stalled = ahead.first().map(|peer| {
             format!("the storage is stalled after entry {applied}, while node {peer} makes progress")
         });
-        self.alarms.set(Kind::StalledStorage, stalled.as_ref());
+        self.replica.alarms.set(Kind::StalledStorage, stalled.as_ref());
 
         let mut faster = select(&reports, |report| write.is_some_and(|own| writes_faster(own, report.pace)));
         // Unless the faster nodes form a quorum, every majority includes this disk, whichever node is the leader.
@@ -169,7 +163,7 @@ impl Watchdog {
         let slow = slow.map(|write| {
             format!("log writes take {} ms, far longer than on the majority", write.as_millis())
         });
-        self.alarms.set(Kind::SlowDisk, slow.as_ref());
+        self.replica.alarms.set(Kind::SlowDisk, slow.as_ref());
 
         let (reason, better) = match (stalled, slow) {
             _ if is_unusable => (self.replica.adapter.health().detail, select(&reports, |_| true)),
@@ -180,7 +174,7 @@ impl Watchdog {
             }
             (None, None) => return,
         };
-        let mut successors = self.transfer.rank(&reports);
+        let mut successors = self.replica.transfer.rank(&reports);
         successors.retain(|heir| {
             better.contains(heir) && reports.get(heir).is_some_and(|report| report.status.storage.ok)
         });

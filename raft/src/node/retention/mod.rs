@@ -9,19 +9,16 @@
 
 mod purge;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use conf::Live;
-use tokio::sync::watch;
-
-pub(super) use self::purge::Members;
 use self::purge::Purger;
 use crate::apply::Progress;
 use crate::host::spawn_blocking;
-use crate::log_store::LogStore;
-use crate::snapshot::store::{Footprint, SnapshotStore};
+use crate::replica::Replica;
+use crate::replication::matched::Matched;
+use crate::snapshot::store::Footprint;
 use crate::time::aligned_tick::beat;
-use crate::types::Raft;
 
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -53,15 +50,9 @@ fn due(log_bytes: u64, least: u64, footprint: Footprint, free_disk: u64) -> Opti
 }
 
 /// Makes snapshots when they are due, and purges the entries that are no longer needed. Runs until the node stops.
-pub(super) async fn bound_log(
-    raft: Raft,
-    log: LogStore,
-    snapshots: SnapshotStore,
-    members: Members,
-    mut progress: watch::Receiver<Progress>,
-    config: Live,
-) {
-    let (mut purger, mut compactions) = (Purger::new(members), 0);
+pub(super) async fn bound_log(replica: Arc<Replica>, followers: Arc<Matched>) {
+    let Replica { raft, log, snapshots, config, progress, .. } = &*replica;
+    let (mut purger, mut compactions) = (Purger::new(followers), 0);
     // The newest snapshot, and the newest one that was not a renewal.
     let mut newest = progress.borrow().snapshot;
     let mut horizon = newest;
@@ -69,7 +60,7 @@ pub(super) async fn bound_log(
     loop {
         beat(LOG_CHECK_INTERVAL).await;
         purger.sizes.note(log.last_log_id().map_or(0, |last| last.index), log.appended_bytes());
-        let Progress { applied, snapshot, .. } = *progress.borrow_and_update();
+        let Progress { applied, snapshot, .. } = *progress.borrow();
         if snapshot != newest {
             newest = snapshot;
             if asked.take() != Some(Reason::Renewal) {
@@ -77,7 +68,7 @@ pub(super) async fn bound_log(
                 log.snapshot_made();
             }
         }
-        if !purger.purge(&raft, &log, horizon, &config.load().raft).await {
+        if !purger.purge(&replica, horizon, &config.load().raft).await {
             return;
         }
         if asked.is_some() && applied > snapshot {

@@ -15,13 +15,12 @@ use tokio::time::Instant;
 
 use super::LOG_CHECK_INTERVAL;
 use crate::disk_space::Room;
-use crate::health::HealthMonitor;
 use crate::host::spawn_blocking;
-use crate::log_store::LogStore;
-use crate::proposer::throttle::{Cause, Throttle};
+use crate::proposer::throttle::Cause;
+use crate::replica::Replica;
 use crate::replication::matched::Matched;
-use crate::report::alarms::{Alarms, Kind};
-use crate::types::{LogId, Raft};
+use crate::report::alarms::Kind;
+use crate::types::LogId;
 
 /// A member that is back counts as absent for this long, until replication to it has resumed.
 const RETURN_GRACE: Duration = Duration::from_secs(10);
@@ -32,16 +31,8 @@ const MAX_DELAY: Duration = Duration::from_secs(1);
 /// Writers are slowed for no longer than this at a time, because the follower may be stuck.
 const MAX_SLOWED: Duration = Duration::from_secs(600);
 
-/// What a purge knows about the other members, and how it slows writers.
-pub(in crate::node) struct Members {
-    pub(in crate::node) followers: Arc<Matched>,
-    pub(in crate::node) health: Arc<HealthMonitor>,
-    pub(in crate::node) alarms: Arc<Alarms>,
-    pub(in crate::node) throttle: Arc<Throttle>,
-}
-
 pub(super) struct Purger {
-    members: Members,
+    followers: Arc<Matched>,
     absence: Absence,
     slowed_since: Option<Instant>,
     pub(super) sizes: Sizes,
@@ -50,9 +41,9 @@ pub(super) struct Purger {
 }
 
 impl Purger {
-    pub(super) fn new(members: Members) -> Self {
+    pub(super) fn new(followers: Arc<Matched>) -> Self {
         Self {
-            members,
+            followers,
             absence: Absence::default(),
             slowed_since: None,
             sizes: Sizes::default(),
@@ -63,13 +54,12 @@ impl Purger {
     /// Purges the entries that are no longer needed. Returns false if Raft has stopped.
     pub(super) async fn purge(
         &mut self,
-        raft: &Raft,
-        log: &LogStore,
+        replica: &Replica,
         horizon: Option<LogId>,
         config: &conf::Raft,
     ) -> bool {
-        let Self { members, absence, slowed_since, sizes, data_bytes } = self;
-        let Members { followers, health, alarms, throttle } = members;
+        let Self { followers, absence, slowed_since, sizes, data_bytes } = self;
+        let Replica { raft, log, health, alarms, proposer, .. } = replica;
         let (snapshot, purged) = {
             let metrics = raft.data_metrics();
             let metrics = metrics.borrow();
@@ -94,7 +84,7 @@ impl Purger {
             }
         }
         let delay = unless_too_long(delay, slowed_since, Instant::now());
-        throttle.set(Cause::Refill, delay, 3 * LOG_CHECK_INTERVAL);
+        proposer.throttle.set(Cause::Refill, delay, 3 * LOG_CHECK_INTERVAL);
         let detail = "the log that a follower needs after its snapshot is about to fill the disk";
         alarms.set(Kind::WritesThrottled, (!delay.is_zero()).then_some(detail));
         // A lower setting asks for a short log.

@@ -23,8 +23,7 @@ use crate::network::wire;
 use crate::report::alarms::{Alarms, Kind};
 use crate::report::logger::RaftLogger;
 use crate::snapshot::incoming_files::IncomingFiles;
-use crate::snapshot::store::StoreSnapshotError;
-use crate::task::boxed::Boxed;
+use crate::snapshot::store::SnapshotStore;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
 /// A partial snapshot is discarded after this long without progress.
@@ -44,15 +43,9 @@ pub(crate) trait Recipient: Send + Sync + 'static {
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory>;
     fn alarms(&self) -> &Alarms;
-    /// Creates a file to receive a snapshot into.
-    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
+    fn snapshots(&self) -> &SnapshotStore;
     /// Where the files of a checkpoint are received, if the storage can use any.
     fn incoming_files(&self) -> Option<IncomingFiles>;
-    /// Verifies and stores a received snapshot before it is installed.
-    fn keep_snapshot(
-        &self,
-        file: Box<SnapshotFile>,
-    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>>;
 }
 
 /// Why a snapshot was not received.
@@ -169,7 +162,8 @@ impl Receiving {
             // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
             discard_files(&*node).await;
-            *partial = Some(Partial::new(sender, head.clone(), Spool::of_stream(node.incoming_snapshot()?)));
+            *partial =
+                Some(Partial::new(sender, head.clone(), Spool::of_stream(node.snapshots().incoming()?)));
         }
         if let Some(partial) = partial.as_mut() {
             partial.write(head.bytes, rest, &mut body, Some(node.alarms())).await?;
@@ -284,7 +278,7 @@ fn install(
     let (signs, source) = mpsc::channel(1);
     crate::spawn(async move {
         let install = async {
-            let snapshot = node.keep_snapshot(file).await.map_err(|error| error.to_string())?;
+            let snapshot = node.snapshots().keep(file).await.map_err(|error| error.to_string())?;
             let snapshot = Snapshot { meta: head.meta, snapshot };
             let installed = node.raft().install_full_snapshot(head.vote, snapshot).await;
             installed.map_err(|error| error.to_string())

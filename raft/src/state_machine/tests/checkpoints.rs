@@ -213,7 +213,7 @@ async fn the_scrub_reads_each_file_once_and_leaves_no_other_in_the_snapshot() {
     let mut large = CommandBuffer::default();
     large.push(&[b"SET", b"large", &vec![1; 1 << 20]]);
     machine.apply([normal(301, Batch::new(301, 0, [&large]))]).await.unwrap();
-    let (old, snapshots, mut read) = (build(&mut machine).await, machine.snapshots(), 0);
+    let (old, snapshots, mut read) = (build(&mut machine).await, machine.shared.snapshot_store(), 0);
     adapter.compact().await.unwrap();
     assert!(snapshots.shares_files());
     assert_eq!(snapshots.verify_shared_files(|bytes| read += bytes), None);
