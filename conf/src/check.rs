@@ -131,9 +131,7 @@ fn files(loaded: &Loaded) -> Result<(), ConfigError> {
 
 fn encryption(loaded: &Loaded) -> Result<(), ConfigError> {
     let config = &loaded.config;
-    for (section, own) in
-        [("tls", &config.tls), ("tls_http", &config.tls_http), ("tls_raft", &config.tls_raft)]
-    {
+    for (section, own) in config.tls_sections() {
         if own.mode == TlsMode::Off {
             continue;
         }
@@ -250,7 +248,6 @@ fn alone(loaded: &Loaded) -> Result<(), ConfigError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use std::path::Path;
 

@@ -155,17 +155,6 @@ pub enum DebugCommands {
     Yes,
 }
 
-impl DebugCommands {
-    /// The name in `cluster.conf`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::No => "no",
-            Self::Local => "local",
-            Self::Yes => "yes",
-        }
-    }
-}
-
 /// `[advertise]`: host and port as others reach them; the listen addresses if not set.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Advertise {
@@ -213,17 +202,6 @@ pub enum Routing {
     /// Redirects cluster-aware clients and forwards the commands of all others.
     #[default]
     Auto,
-}
-
-impl Routing {
-    /// The name in `cluster.conf`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Forward => "forward",
-            Self::Redirect => "redirect",
-            Self::Auto => "auto",
-        }
-    }
 }
 
 /// When an acknowledged write is on disk.
@@ -475,6 +453,11 @@ pub struct Metrics {
 }
 
 impl ClusterConfig {
+    /// The TLS settings of each port, by the name of their section.
+    pub fn tls_sections(&self) -> [(&'static str, &Tls); 3] {
+        [("tls", &self.tls), ("tls_http", &self.tls_http), ("tls_raft", &self.tls_raft)]
+    }
+
     /// The node's id: `node.id`, or that of the only member; 0 if the configuration does not say.
     pub fn own_id(&self) -> u64 {
         match &self.cluster.members[..] {

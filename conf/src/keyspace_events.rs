@@ -43,7 +43,6 @@ impl fmt::Display for KeyspaceEvents {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -91,7 +91,6 @@ pub(crate) fn warning(option: &ConfigOption, text: &str, origin: &Origin, before
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use std::path::Path;
 

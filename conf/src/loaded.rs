@@ -13,7 +13,7 @@ use crate::options::{self, ConfigOption, by_name};
 use crate::origin::Origin;
 
 /// A checked configuration with the origin of each value.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Loaded {
     /// The configuration.
     pub config: ClusterConfig,
@@ -28,7 +28,7 @@ pub struct Loaded {
 impl Loaded {
     /// The default configuration, with the path of the file that will be read.
     pub(crate) fn defaults(file: Option<PathBuf>) -> Self {
-        Self { file, ..ClusterConfig::default().into() }
+        Self { file, ..Self::default() }
     }
 
     /// Where the value of an option (`listen.resp`) came from.
@@ -40,8 +40,8 @@ impl Loaded {
     pub fn error(&self, name: &str, reason: impl fmt::Display) -> ConfigError {
         let reason = format!("{name}: {reason}");
         match (self.origin(name), &self.file) {
-            (Origin::Default, Some(path)) => ConfigError::in_file(path, reason),
-            (Origin::Default, None) => ConfigError::nowhere(reason),
+            (Origin::Default, Some(path)) => ConfigError::at(&path.display(), reason),
+            (Origin::Default, None) => ConfigError(reason),
             (origin, _) => ConfigError::at(origin, reason),
         }
     }
@@ -135,12 +135,6 @@ impl Loaded {
 impl From<ClusterConfig> for Loaded {
     /// Wraps a configuration without a file or origins.
     fn from(config: ClusterConfig) -> Self {
-        Self {
-            config,
-            file: None,
-            origins: HashMap::new(),
-            warnings: BTreeMap::new(),
-            objections: Vec::new(),
-        }
+        Self { config, ..Self::default() }
     }
 }

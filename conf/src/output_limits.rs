@@ -76,7 +76,6 @@ impl fmt::Display for OutputLimits {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

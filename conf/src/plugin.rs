@@ -65,7 +65,6 @@ pub(crate) fn check(loaded: &Loaded) -> Result<(), ConfigError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -56,7 +56,6 @@ fn comment(page: &mut String, text: &str) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use std::path::Path;
 

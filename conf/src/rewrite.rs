@@ -57,7 +57,6 @@ fn toml(option: &ConfigOption, text: &str) -> Value {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
     use crate::options::{self, by_name};

@@ -38,7 +38,6 @@ pub(crate) fn read_all(loaded: &mut Loaded) -> Result<(), ConfigError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -1,7 +1,9 @@
 //! Parsing and formatting of option values.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 use crate::expected::Expected;
@@ -27,15 +29,11 @@ const DURATIONS: &[(&[&str], u64)] = &[
 ];
 
 /// Reads a whole number inside a range.
-pub(crate) fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
-    let wanted = || Expected::from(format!("a whole number from {} to {}", range.start(), range.end()));
-    let value = text.trim().parse::<u64>().map_err(|_| wanted())?;
-    if range.contains(&value) { Ok(value) } else { Err(wanted()) }
-}
-
-/// Reads a signed integer inside a range.
-pub(crate) fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> {
-    let value = text.trim().parse::<i64>().ok().filter(|value| range.contains(value));
+pub(crate) fn number<T: FromStr + PartialOrd + Display>(
+    text: &str,
+    range: RangeInclusive<T>,
+) -> Result<T, Expected> {
+    let value = text.trim().parse().ok().filter(|value| range.contains(value));
     value.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()).into())
 }
 
@@ -51,7 +49,7 @@ pub(crate) fn percentiles(text: &str) -> Result<Vec<f64>, Expected> {
 }
 
 /// Writes numbers separated by spaces.
-pub fn write_numbers(values: &[f64]) -> String {
+pub(crate) fn write_numbers(values: &[f64]) -> String {
     values.iter().map(f64::to_string).collect::<Vec<_>>().join(" ")
 }
 
@@ -153,7 +151,7 @@ pub(crate) fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
         Expected::from(format!("a size such as \"64MiB\", from 0 to {most}, or from \"1%\" to \"100%\""))
     };
     if let Some(digits) = text.trim().strip_suffix('%') {
-        return number(digits, 1..=100).map(|n| MemoryBound::Percent(n as u32)).map_err(|_| wanted());
+        return number(digits, 1..=100).map(MemoryBound::Percent).map_err(|_| wanted());
     }
     match size(text, 0..=most).map_err(|_| wanted())? {
         0 => Ok(MemoryBound::Unbounded),
@@ -226,7 +224,6 @@ fn member(text: &str) -> Result<Member, Expected> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -128,21 +128,20 @@ const GIB: u64 = 1 << 30;
 /// The placeholder for a redacted secret.
 const SHOWN_SECRET: &str = "(secret)";
 
-/// Declares an option that is read only at startup.
+/// Declares an option that is read only at startup, by its field in [`ClusterConfig`] and its [`codec`].
 macro_rules! option {
-    ($section:literal $key:literal, $unit:literal, $range:literal, $form:ident, $summary:literal,
-     $get:expr, $set:expr) => {
+    ($section:ident . $key:ident : $codec:expr, $unit:literal, $range:literal, $form:ident, $summary:literal) => {
         ConfigOption {
-            section: $section,
-            key: $key,
+            section: stringify!($section),
+            key: stringify!($key),
             unit: $unit,
             range: $range,
             summary: $summary,
             form: Form::$form,
             secret: false,
             live: false,
-            get: $get,
-            set: $set,
+            get: |config| ($codec.write)(&config.$section.$key),
+            set: |config, text| ($codec.read)(text).map(|value| config.$section.$key = value),
         }
     };
 }
@@ -157,14 +156,22 @@ macro_rules! live {
 /// Declares the option that names a file with the secret of the option before it.
 macro_rules! secret_file {
     ($section:literal $key:literal) => {
-        option!($section $key, "path", "a file with one line; empty for none", Text,
-            "A file with the value of the previous option, unless that is set. A reload reads it again.",
-            |c| c.secret_files.get(concat!($section, ".", $key)).cloned().unwrap_or_default(),
-            |c, t| {
+        ConfigOption {
+            section: $section,
+            key: $key,
+            unit: "path",
+            range: "a file with one line; empty for none",
+            summary: "A file with the value of the previous option, unless that is set. A reload reads it again.",
+            form: Form::Text,
+            secret: false,
+            live: false,
+            get: |c| c.secret_files.get(concat!($section, ".", $key)).cloned().unwrap_or_default(),
+            set: |c, t| {
                 c.secret_files.insert(concat!($section, ".", $key), t.to_owned());
                 c.secret_files.retain(|_, path| !path.is_empty());
                 Ok(())
-            })
+            },
+        }
     };
 }
 
@@ -173,6 +180,7 @@ mod advertise;
 mod audit;
 mod backup;
 mod cluster;
+mod codec;
 mod limits;
 mod listen;
 mod log;
@@ -201,28 +209,8 @@ pub fn find(section: &str, key: &str) -> Option<&'static ConfigOption> {
     all().find(|option| option.section == section && option.key == key)
 }
 
-fn put<T>(slot: &mut T, value: Result<T, Expected>) -> Result<(), Expected> {
-    *slot = value?;
-    Ok(())
-}
-
-fn name_of<T: PartialEq>(value: T, choices: &[(&str, T)]) -> String {
-    choices
-        .iter()
-        .find(|(_, choice)| *choice == value)
-        .map(|(name, _)| (*name).to_owned())
-        .unwrap_or_default()
-}
-
-fn one_of<T: Copy>(text: &str, choices: &[(&str, T)]) -> Result<T, Expected> {
-    choices
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()))
-        .map(|(_, value)| *value)
-        .ok_or_else(|| {
-            let names: Vec<_> = choices.iter().map(|(name, _)| format!("{name:?}")).collect();
-            Expected::from(names.join(" or "))
-        })
+const fn secret(option: ConfigOption) -> ConfigOption {
+    ConfigOption { secret: true, ..option }
 }
 
 fn consistency(text: &str) -> Result<Consistency, Expected> {

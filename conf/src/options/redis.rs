@@ -1,6 +1,7 @@
 //! The options of `[redis]`.
 
-use super::{ConfigOption, Form, Section, put};
+use super::codec::parsed;
+use super::{ConfigOption, Form, Section};
 use crate::redis_parameters::InertParameters;
 
 pub(super) static SECTION: Section = Section {
@@ -10,8 +11,6 @@ pub(super) static SECTION: Section = Section {
 };
 
 static OPTIONS: &[ConfigOption] = &[
-    live!("redis" "parameters", "name=value", "Redis parameters without an equivalent option", List,
-        "Values that were set with CONFIG SET and that CONFIG GET returns under their Redis names. They have no effect.",
-        |c| c.redis.parameters.to_string(),
-        |c, t| put(&mut c.redis.parameters, InertParameters::parse(t))),
+    live!(redis.parameters: parsed(InertParameters::parse), "name=value", "Redis parameters without an equivalent option", List,
+        "Values that were set with CONFIG SET and that CONFIG GET returns under their Redis names. They have no effect."),
 ];

@@ -271,7 +271,6 @@ pub fn by_name(name: &str) -> Option<&'static Parameter> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

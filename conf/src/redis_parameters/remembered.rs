@@ -58,7 +58,6 @@ impl fmt::Display for InertParameters {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -32,8 +32,7 @@ pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
         }
     }
     let config = &loaded.config;
-    let ports = [("tls", &config.tls), ("tls_http", &config.tls_http), ("tls_raft", &config.tls_raft)];
-    for (section, port) in ports {
+    for (section, port) in config.tls_sections() {
         if port.mode != TlsMode::Off && is_open(&port.key_file) {
             found.push(file(&format!("{section}.key_file"), &port.key_file));
         }

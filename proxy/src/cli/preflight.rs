@@ -134,9 +134,7 @@ fn is_open(user: &User) -> bool {
 fn certificates(loaded: &Loaded) -> Result<Vec<ConfigError>, ConfigError> {
     let config = &loaded.config;
     let mut found = Vec::new();
-    for (section, own) in
-        [("tls", &config.tls), ("tls_http", &config.tls_http), ("tls_raft", &config.tls_raft)]
-    {
+    for (section, own) in config.tls_sections() {
         if own.mode == TlsMode::Off {
             continue;
         }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use conf::options;
 use conf::redis_parameters::{self, IMMUTABLE, PARAMETERS, PROTECTED, Parameter, Reason, memory, one_of};
-use conf::value::{write_memory, write_numbers};
+use conf::value::write_memory;
 use conf::{
     ClusterConfig, Consistency, Durability, EvictionPolicy, KeyspaceEvents, MemoryBound, OutputLimits,
     Routing,
@@ -20,246 +20,111 @@ struct Alias {
     name: &'static str,
     /// The option, as in `raft.request_timeout`.
     option: &'static str,
-    /// Formats the value as Redis does.
-    get: fn(&ClusterConfig) -> String,
-    /// Converts a value from Redis's syntax to the option's. For an immutable option, to the format of `get`.
+    /// Formats the value as Redis does, if that differs from the option's format.
+    show: Option<fn(&ClusterConfig) -> String>,
+    /// Converts a value from Redis's syntax to the option's. For an immutable option, to the format of `value`.
     read: fn(&str) -> Result<String, Reason>,
 }
 
+const fn alias(name: &'static str, option: &'static str, read: fn(&str) -> Result<String, Reason>) -> Alias {
+    Alias { name, option, show: None, read }
+}
+
+impl Alias {
+    const fn shown_as(self, show: fn(&ClusterConfig) -> String) -> Self {
+        Self { show: Some(show), ..self }
+    }
+
+    fn value(&self, config: &ClusterConfig) -> String {
+        match self.show {
+            Some(show) => show(config),
+            None => options::by_name(self.option).map(|option| option.shown(config)).unwrap_or_default(),
+        }
+    }
+}
+
 const ALIASES: &[Alias] = &[
-    Alias {
-        name: "appendfsync",
-        option: "raft.durability",
-        get: |c| fsync(c, "always").to_owned(),
-        read: |given| one_of(given, &["everysec", "always", "no"]).map(str::to_owned),
-    },
-    Alias { name: "bind", option: "listen.resp", get: |c| c.listen.resp.ip().to_string(), read: any_text },
-    Alias {
-        name: "client-output-buffer-limit",
-        option: "limits.client_output",
-        get: |c| c.limits.client_output.to_string(),
-        read: |given| checked(given, |text| OutputLimits::default().with(text).map(drop)),
-    },
-    Alias {
-        name: "client-query-buffer-limit",
-        option: "limits.query_buffer_bytes",
-        get: |c| c.limits.query_buffer_bytes.to_string(),
-        read: |given| bytes(given, 64 * KIB, 4 * GIB),
-    },
-    Alias {
-        name: "databases",
-        option: "limits.databases",
-        get: |c| c.limits.databases.to_string(),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias {
-        name: "dir",
-        option: "node.data_dir",
-        get: |c| c.node.data_dir.display().to_string(),
-        read: |_| Err(PROTECTED.into()),
-    },
-    Alias {
-        name: "aclfile",
-        option: "listen.acl_file",
-        get: |c| c.listen.acl_file.as_ref().map(|file| file.display().to_string()).unwrap_or_default(),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias {
-        name: "unixsocket",
-        option: "listen.unix_socket",
-        get: |c| c.listen.unix_socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default(),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias {
-        name: "unixsocketperm",
-        option: "listen.unix_socket_mode",
-        get: |c| format!("{:o}", c.listen.unix_socket.as_ref().map_or(0, |_| c.listen.unix_socket_mode)),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias {
-        name: "logfile",
-        option: "log.file",
-        get: |c| c.log.file.as_ref().map(|file| file.display().to_string()).unwrap_or_default(),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias { name: "loglevel", option: "log.level", get: log_level, read: read_log_level },
-    Alias {
-        name: "masterauth",
-        option: "source.password",
-        get: |c| options::by_name("source.password").map(|option| option.shown(c)).unwrap_or_default(),
-        read: any_text,
-    },
-    Alias { name: "masteruser", option: "source.user", get: |c| c.source.user.clone(), read: any_text },
-    Alias {
-        name: "tls-replication",
-        option: "source.tls",
-        get: |c| if c.source.tls { "yes" } else { "no" }.to_owned(),
-        read: |given| yes_or_no(given, "true", "false"),
-    },
-    Alias {
-        name: "maxclients",
-        option: "limits.max_clients",
-        get: |c| c.limits.max_clients.to_string(),
-        read: |given| number(given, 1, i64::from(u32::MAX)),
-    },
-    Alias {
-        name: "maxmemory",
-        option: "limits.max_data_bytes",
-        get: |c| c.limits.max_data_bytes.to_string(),
-        read: |given| bytes(given, 0, i64::MAX),
-    },
-    Alias {
-        name: "maxmemory-clients",
-        option: "limits.max_client_memory",
-        get: |c| match c.limits.max_client_memory {
-            MemoryBound::Bytes(bytes) => bytes.to_string(),
-            other => write_memory(other),
-        },
-        read: |given| match given.strip_suffix('%') {
-            Some(_) => any_text(given),
-            None => {
-                bytes(given, 0, 1024 * GIB).map_err(|_| "argument must be a memory or percent value".into())
-            }
-        },
-    },
-    Alias {
-        name: "maxmemory-policy",
-        option: "limits.eviction_policy",
-        get: |c| c.limits.eviction_policy.name().to_owned(),
-        read: |given| {
-            let names: Vec<_> = EvictionPolicy::ALL.iter().map(|(name, _)| *name).collect();
-            one_of(given, &names).map(str::to_owned)
-        },
-    },
-    Alias {
-        name: "notify-keyspace-events",
-        option: "listen.keyspace_events",
-        get: |c| c.listen.keyspace_events.to_string(),
-        read: |given| checked(given, |text| KeyspaceEvents::parse(text).map(drop).ok_or(NO_EVENTS)),
-    },
-    Alias {
-        name: "port",
-        option: "listen.resp",
-        get: |c| c.listen.resp.port().to_string(),
-        read: |given| number(given, 0, 65_535),
-    },
-    Alias {
-        name: "proto-max-bulk-len",
-        option: "limits.max_bulk_bytes",
-        get: |c| c.limits.max_bulk_bytes.to_string(),
-        read: |given| bytes(given, 1024 * KIB, GIB / 2),
-    },
-    Alias {
-        name: "protected-mode",
-        option: "listen.protected_mode",
-        get: |c| if c.listen.protected_mode { "yes" } else { "no" }.to_owned(),
-        read: |given| yes_or_no(given, "true", "false"),
-    },
-    Alias {
-        name: "requirepass",
-        option: "listen.password",
-        get: |c| options::by_name("listen.password").map(|option| option.shown(c)).unwrap_or_default(),
-        read: any_text,
-    },
-    Alias {
-        name: "timeout",
-        option: "limits.idle_timeout",
-        get: |c| c.limits.idle_timeout.as_secs().to_string(),
-        read: |given| number(given, 0, i64::from(i32::MAX)).map(|seconds| seconds + "s"),
-    },
+    alias("appendfsync", "raft.durability", |given| {
+        one_of(given, &["everysec", "always", "no"]).map(str::to_owned)
+    })
+    .shown_as(|c| fsync(c, "always").to_owned()),
+    alias("bind", "listen.resp", any_text).shown_as(|c| c.listen.resp.ip().to_string()),
+    alias("client-output-buffer-limit", "limits.client_output", |given| {
+        checked(given, |text| OutputLimits::default().with(text).map(drop))
+    }),
+    alias("client-query-buffer-limit", "limits.query_buffer_bytes", |given| bytes(given, 64 * KIB, 4 * GIB))
+        .shown_as(|c| c.limits.query_buffer_bytes.to_string()),
+    alias("databases", "limits.databases", immutable),
+    alias("dir", "node.data_dir", |_| Err(PROTECTED.into())),
+    alias("aclfile", "listen.acl_file", immutable),
+    alias("unixsocket", "listen.unix_socket", immutable),
+    alias("unixsocketperm", "listen.unix_socket_mode", immutable).shown_as(|c| {
+        format!("{:o}", c.listen.unix_socket.as_ref().map_or(0, |_| c.listen.unix_socket_mode))
+    }),
+    alias("logfile", "log.file", immutable),
+    alias("loglevel", "log.level", read_log_level).shown_as(log_level),
+    alias("masterauth", "source.password", any_text),
+    alias("masteruser", "source.user", any_text),
+    alias("tls-replication", "source.tls", |given| yes_or_no(given, "true", "false"))
+        .shown_as(|c| if c.source.tls { "yes" } else { "no" }.to_owned()),
+    alias("maxclients", "limits.max_clients", |given| number(given, 1, i64::from(u32::MAX))),
+    alias("maxmemory", "limits.max_data_bytes", |given| bytes(given, 0, i64::MAX))
+        .shown_as(|c| c.limits.max_data_bytes.to_string()),
+    alias("maxmemory-clients", "limits.max_client_memory", |given| match given.strip_suffix('%') {
+        Some(_) => any_text(given),
+        None => bytes(given, 0, 1024 * GIB).map_err(|_| "argument must be a memory or percent value".into()),
+    })
+    .shown_as(|c| match c.limits.max_client_memory {
+        MemoryBound::Bytes(bytes) => bytes.to_string(),
+        other => write_memory(other),
+    }),
+    alias("maxmemory-policy", "limits.eviction_policy", |given| {
+        let names: Vec<_> = EvictionPolicy::ALL.iter().map(|(name, _)| *name).collect();
+        one_of(given, &names).map(str::to_owned)
+    }),
+    alias("notify-keyspace-events", "listen.keyspace_events", |given| {
+        checked(given, |text| KeyspaceEvents::parse(text).map(drop).ok_or(NO_EVENTS))
+    }),
+    alias("port", "listen.resp", |given| number(given, 0, 65_535))
+        .shown_as(|c| c.listen.resp.port().to_string()),
+    alias("proto-max-bulk-len", "limits.max_bulk_bytes", |given| bytes(given, 1024 * KIB, GIB / 2))
+        .shown_as(|c| c.limits.max_bulk_bytes.to_string()),
+    alias("protected-mode", "listen.protected_mode", |given| yes_or_no(given, "true", "false"))
+        .shown_as(|c| if c.listen.protected_mode { "yes" } else { "no" }.to_owned()),
+    alias("requirepass", "listen.password", any_text),
+    alias("timeout", "limits.idle_timeout", |given| {
+        number(given, 0, i64::from(i32::MAX)).map(|seconds| seconds + "s")
+    })
+    .shown_as(|c| c.limits.idle_timeout.as_secs().to_string()),
     // From Valkey and newer Redis versions.
-    Alias {
-        name: "tls-auth-clients-user",
-        option: "tls.auth_clients_user",
-        get: |c| options::by_name("tls.auth_clients_user").map(|option| (option.get)(c)).unwrap_or_default(),
-        read: |given| one_of(given, &["CN", "URI", "off"]).map(str::to_owned),
-    },
-    Alias {
-        name: "tracking-table-max-keys",
-        option: "limits.tracking_table_max_keys",
-        get: |c| c.limits.tracking_table_max_keys.to_string(),
-        read: |given| number(given, 0, i64::MAX),
-    },
+    alias("tls-auth-clients-user", "tls.auth_clients_user", |given| {
+        one_of(given, &["CN", "URI", "off"]).map(str::to_owned)
+    }),
+    alias("tracking-table-max-keys", "limits.tracking_table_max_keys", |given| number(given, 0, i64::MAX)),
     // Settings of `SLOWLOG`, `LATENCY` and `DEBUG`.
-    Alias {
-        name: "slowlog-log-slower-than",
-        option: "log.slow_command_us",
-        get: |c| c.log.slow_command_us.to_string(),
-        read: |given| number(given, -1, i64::MAX),
-    },
-    Alias {
-        name: "slowlog-max-len",
-        option: "log.slow_commands",
-        get: |c| c.log.slow_commands.to_string(),
-        read: |given| number(given, 0, i64::MAX),
-    },
-    Alias {
-        name: "latency-monitor-threshold",
-        option: "log.latency_threshold_ms",
-        get: |c| c.log.latency_threshold_ms.to_string(),
-        read: |given| number(given, 0, i64::MAX),
-    },
-    Alias {
-        name: "latency-tracking",
-        option: "log.latency_tracking",
-        get: |c| if c.log.latency_tracking { "yes" } else { "no" }.to_owned(),
-        read: |given| yes_or_no(given, "true", "false"),
-    },
-    Alias {
-        name: "latency-tracking-info-percentiles",
-        option: "log.latency_percentiles",
-        get: |c| write_numbers(&c.log.latency_percentiles),
-        read: redis_parameters::percentiles,
-    },
-    Alias {
-        name: "enable-debug-command",
-        option: "listen.debug_commands",
-        get: |c| c.listen.debug_commands.name().to_owned(),
-        read: |_| Err(IMMUTABLE.into()),
-    },
-    Alias {
-        name: "raft.election-timeout",
-        option: "raft.election_timeout_min",
-        get: |c| c.raft.election_timeout_min.as_millis().to_string(),
-        read: any_text,
-    },
-    Alias {
-        name: "raft.request-timeout",
-        option: "raft.request_timeout",
-        get: |c| c.raft.request_timeout.as_millis().to_string(),
-        read: |given| number(given, 100, 300_000).map(|ms| ms + "ms"),
-    },
-    Alias {
-        name: "raft.log-fsync",
-        option: "raft.durability",
-        get: |c| fsync(c, "yes").to_owned(),
-        read: any_text,
-    },
-    Alias {
-        name: "raft.log-max-cache-size",
-        option: "raft.entry_cache_bytes",
-        get: |c| c.raft.entry_cache_bytes.to_string(),
-        read: any_text,
-    },
-    Alias {
-        name: "raft.log-max-file-size",
-        option: "raft.snapshot_log_bytes",
-        get: |c| c.raft.snapshot_log_bytes.to_string(),
-        read: |given| bytes(given, 64 * KIB, 1024 * GIB),
-    },
-    Alias {
-        name: "raft.follower-proxy",
-        option: "cluster.routing",
-        get: |c| if c.cluster.routing == Routing::Redirect { "no" } else { "yes" }.to_owned(),
-        read: |given| yes_or_no(given, "auto", "redirect"),
-    },
-    Alias {
-        name: "raft.quorum-reads",
-        option: "raft.consistency",
-        get: |c| if c.raft.consistency == Consistency::Linearizable { "yes" } else { "no" }.to_owned(),
-        read: |given| yes_or_no(given, "linearizable", "eventual"),
-    },
-    Alias { name: "raft.loglevel", option: "log.level", get: log_level, read: read_log_level },
+    alias("slowlog-log-slower-than", "log.slow_command_us", |given| number(given, -1, i64::MAX)),
+    alias("slowlog-max-len", "log.slow_commands", |given| number(given, 0, i64::MAX)),
+    alias("latency-monitor-threshold", "log.latency_threshold_ms", |given| number(given, 0, i64::MAX)),
+    alias("latency-tracking", "log.latency_tracking", |given| yes_or_no(given, "true", "false"))
+        .shown_as(|c| if c.log.latency_tracking { "yes" } else { "no" }.to_owned()),
+    alias("latency-tracking-info-percentiles", "log.latency_percentiles", redis_parameters::percentiles),
+    alias("enable-debug-command", "listen.debug_commands", immutable),
+    alias("raft.election-timeout", "raft.election_timeout_min", any_text)
+        .shown_as(|c| c.raft.election_timeout_min.as_millis().to_string()),
+    alias("raft.request-timeout", "raft.request_timeout", |given| {
+        number(given, 100, 300_000).map(|ms| ms + "ms")
+    })
+    .shown_as(|c| c.raft.request_timeout.as_millis().to_string()),
+    alias("raft.log-fsync", "raft.durability", any_text).shown_as(|c| fsync(c, "yes").to_owned()),
+    alias("raft.log-max-cache-size", "raft.entry_cache_bytes", any_text)
+        .shown_as(|c| c.raft.entry_cache_bytes.to_string()),
+    alias("raft.log-max-file-size", "raft.snapshot_log_bytes", |given| bytes(given, 64 * KIB, 1024 * GIB))
+        .shown_as(|c| c.raft.snapshot_log_bytes.to_string()),
+    alias("raft.follower-proxy", "cluster.routing", |given| yes_or_no(given, "auto", "redirect"))
+        .shown_as(|c| if c.cluster.routing == Routing::Redirect { "no" } else { "yes" }.to_owned()),
+    alias("raft.quorum-reads", "raft.consistency", |given| yes_or_no(given, "linearizable", "eventual"))
+        .shown_as(|c| if c.raft.consistency == Consistency::Linearizable { "yes" } else { "no" }.to_owned()),
+    alias("raft.loglevel", "log.level", read_log_level).shown_as(log_level),
 ];
 
 const KIB: i64 = 1 << 10;
@@ -274,7 +139,7 @@ pub(super) fn all(config: &ClusterConfig) -> Vec<(Cow<'static, str>, String)> {
         PARAMETERS.iter().flat_map(|parameter| names(parameter).map(move |name| (name, parameter)));
     let mut all: Vec<(Cow<'static, str>, String)> = parameters
         .map(|(name, parameter)| (name.into(), value(parameter)))
-        .chain(ALIASES.iter().map(|alias| (alias.name.into(), (alias.get)(config))))
+        .chain(ALIASES.iter().map(|alias| (alias.name.into(), alias.value(config))))
         .chain(options::all().map(|option| (option.name().into(), option.shown(config))))
         .collect();
     all.sort_unstable();
@@ -305,7 +170,7 @@ pub(super) fn meaning(config: &ClusterConfig, name: &str, given: &[u8]) -> Resul
         let value = (alias.read)(&as_it_is(given)?)?;
         return match option.live {
             true => Ok(Meaning::Change(Setting::Option(option, value))),
-            false if value == (alias.get)(config) => Ok(Meaning::Same),
+            false if value == alias.value(config) => Ok(Meaning::Same),
             false => Err(format!("{}: it {}", option.name(), option.fixed_because()).into()),
         };
     }
@@ -353,6 +218,10 @@ fn as_it_is(given: &[u8]) -> Result<String, Reason> {
     String::from_utf8(given.to_vec()).map_err(|_| "argument must be UTF-8".into())
 }
 
+fn immutable(_: &str) -> Result<String, Reason> {
+    Err(IMMUTABLE.into())
+}
+
 fn any_text(given: &str) -> Result<String, Reason> {
     Ok(given.to_owned())
 }
@@ -372,7 +241,6 @@ fn number(given: &str, least: i64, most: i64) -> Result<String, Reason> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 
@@ -385,7 +253,7 @@ mod tests {
             let option = options::by_name(alias.option).unwrap();
             if option.live {
                 let mut other = config.clone();
-                let text = (alias.read)(&(alias.get)(&config)).unwrap();
+                let text = (alias.read)(&alias.value(&config)).unwrap();
                 (option.set)(&mut other, &text).unwrap();
                 assert_eq!(other, config, "{}", alias.name);
             }
