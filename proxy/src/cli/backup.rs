@@ -53,16 +53,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let index = receive(&mut client, &mut output, &path.display())?;
     output.finish().map_err(Failure::because(path.display()))?;
     file.as_file().sync_all().map_err(Failure::because(path.display()))?;
-    let (survey, bytes) = stream::check(file.path(), passphrase.as_ref(), "checking")?;
+    let (survey, bytes) = stream::check(file.path(), passphrase.as_ref())?;
     compare(&survey, index)?;
     let report = Report::of(&path, &survey, bytes)?;
     name(file, &path, force)?;
-    if args.get_flag("json") {
-        report.print_json()
-    } else {
-        println!("{}", report.table());
-        Ok(())
-    }
+    println!("{}", report.render(args)?);
+    Ok(())
 }
 
 /// Writes a snapshot of the cluster to standard output, and the report to standard error.
@@ -84,11 +80,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     compare(&survey, index)?;
     output.finish().map_err(Failure::because(cannot()))?;
     let report = Report::of(Path::new("-"), &survey, bytes)?;
-    if args.get_flag("json") {
-        eprintln!("{}", report.json()?);
-    } else {
-        eprintln!("{}", report.table());
-    }
+    eprintln!("{}", report.render(args)?);
     Ok(())
 }
 

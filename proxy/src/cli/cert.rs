@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgAction, ArgMatches, Command, value_parser};
 use tls::issue::{Authority, Issued};
 
 use super::failure::Failure;
+use super::flags::{operand, option};
 use super::private;
 
 /// The CA's common name.
@@ -18,25 +19,15 @@ const CLIENT: &str = "client";
 
 /// The command and its arguments.
 pub(super) fn command() -> Command {
+    let dir = operand("dir", "DIR", "The output directory; an existing CA in it signs the new certificates");
+    let node =
+        "A node's host names and addresses, and its id unless cluster.size assigns it; may be repeated";
+    let client = "A client's name; may be repeated. By default, `client` is created if it is missing";
     Command::new("cert")
         .about("Create TLS certificates: a CA, one for each node, and one for clients")
-        .arg(
-            Arg::new("dir")
-                .required(true)
-                .value_name("DIR")
-                .value_parser(value_parser!(PathBuf))
-                .help("The output directory; an existing CA in it signs the new certificates"),
-        )
-        .arg(Arg::new("node").long("node").value_name("[ID=]HOST[,HOST]").action(ArgAction::Append).help(
-            "A node's host names and addresses, and its id unless cluster.size assigns it; may be repeated",
-        ))
-        .arg(
-            Arg::new("client")
-                .long("client")
-                .value_name("NAME")
-                .action(ArgAction::Append)
-                .help("A client's name; may be repeated. By default, `client` is created if it is missing"),
-        )
+        .arg(dir.value_parser(value_parser!(PathBuf)))
+        .arg(option("node", "[ID=]HOST[,HOST]", node).action(ArgAction::Append))
+        .arg(option("client", "NAME", client).action(ArgAction::Append))
 }
 
 /// Creates the requested certificates, and prints how to use them.

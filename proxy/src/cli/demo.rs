@@ -11,21 +11,18 @@ pub(super) mod servers;
 use std::fs;
 use std::io::Write;
 use std::net::TcpListener;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use indicatif::{ProgressBar, ProgressStyle};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use raft::status::{MemberStatus, Role};
+use raft::status::{MemberStatus, NodeStatus, Role};
 
 use directory::{Directory, node_dir};
-use process::{ending, last_lines};
+use process::Process;
 use servers::{Executable, Server};
 
 use super::client::Login;
@@ -43,9 +40,7 @@ struct DemoNode {
     id: u16,
     port: u16,
     config: PathBuf,
-    log: PathBuf,
-    child: Child,
-    ended: bool,
+    process: Process,
 }
 
 /// The running demo.
@@ -120,8 +115,7 @@ impl Demo {
             line.set_style(style);
         }
         while !stop.load(Ordering::Relaxed) {
-            note_ended(&mut self.nodes, &line)?;
-            note_ended_servers(&mut self.servers, &line)?;
+            note_ended(&mut self.nodes, &mut self.servers, &line)?;
             if !line.is_hidden() {
                 line.set_message(summary(&self.nodes, &self.login));
             }
@@ -135,19 +129,19 @@ impl Demo {
     }
 
     fn print_start(&self, members: &[MemberStatus]) {
-        let leader = leader(members);
+        let leader = leader(members).map(|node| node.id);
         println!("A cluster of {} runs in {}:", members.len(), self.dir.display());
         for (index, node) in self.nodes.iter().enumerate() {
             let role = if leader == Some(u64::from(node.id)) { "leader" } else { "follower" };
             let server = self.servers.get(index);
             let server = server.map(|server| {
-                format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.pid())
+                format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.process.pid())
             });
             println!(
                 "  node {}  127.0.0.1:{}  {role:8}  pid {}{}",
                 node.id,
                 node.port,
-                node.child.id(),
+                node.process.pid(),
                 server.unwrap_or_default()
             );
         }
@@ -270,22 +264,11 @@ fn encryption(dir: &Path, id: u16) -> String {
 }
 
 fn start(dir: &Path, id: u16, port: u16) -> Result<DemoNode, Failure> {
-    let node = node_dir(dir, id);
-    let (config, log) = (node.join("cluster.conf"), node.join("raft-proxy.log"));
-    let output = fs::OpenOptions::new().create(true).append(true).open(&log);
-    let output = output.map_err(Failure::because(log.display()))?;
-    let program = std::env::current_exe().map_err(Failure::because("cannot find this program"))?;
-    let child = std::process::Command::new(program)
-        .args(["serve", "--until-stdin-closes", "--config"])
-        .arg(&config)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(output)
-        // Ctrl-C reaches this process only, which stops the nodes one after the other.
-        .process_group(0)
-        .spawn()
-        .map_err(Failure::because(format!("cannot start node {id}")))?;
-    Ok(DemoNode { id, port, config, log, child, ended: false })
+    let (config, log) = (node_dir(dir, id).join("cluster.conf"), node_dir(dir, id).join("raft-proxy.log"));
+    let mut command =
+        Command::new(std::env::current_exe().map_err(Failure::because("cannot find this program"))?);
+    command.args(["serve", "--until-stdin-closes", "--config"]).arg(&config).stdin(Stdio::piped());
+    Ok(DemoNode { id, port, config, process: Process::start(&mut command, &format!("node {id}"), log)? })
 }
 
 /// Returns the cluster's status once there is a leader, or `None` if interrupted.
@@ -299,14 +282,9 @@ fn wait_for_leader(
         if stop.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        for node in nodes.iter_mut() {
-            if let Ok(Some(status)) = node.child.try_wait() {
-                return Err(Failure::Failed(format!(
-                    "node {} {}\n{}",
-                    node.id,
-                    ending(status),
-                    last_lines(&node.log)
-                )));
+        for DemoNode { id, process, .. } in nodes.iter_mut() {
+            if let Some(ending) = process.poll_exit()? {
+                return Err(Failure::Failed(format!("node {id} {ending}\n{}", process.last_lines())));
             }
         }
         if let Some(members) = ask_any(nodes, login).filter(|members| leader(members).is_some()) {
@@ -317,83 +295,51 @@ fn wait_for_leader(
     Err(Failure::Failed(format!(
         "no leader after {}\n{}",
         conf::value::write_duration(ELECTION_TIMEOUT),
-        nodes.first().map(|node| last_lines(&node.log)).unwrap_or_default()
+        nodes.first().map(|node| node.process.last_lines()).unwrap_or_default()
     )))
 }
 
 fn ask_any(nodes: &[DemoNode], login: &Login) -> Option<Vec<MemberStatus>> {
-    let living = nodes.iter().filter(|node| !node.ended);
+    let living = nodes.iter().filter(|node| !node.process.ended);
     let ask = |node: &DemoNode| {
         status::ask(&format!("127.0.0.1:{}", node.port), login, status::STATUS_TIMEOUT).ok()
     };
     living.filter_map(ask).next()
 }
 
-fn leader(members: &[MemberStatus]) -> Option<u64> {
-    members
-        .iter()
-        .filter_map(|member| member.node.as_ref())
-        .find(|node| is_leader(node.role))
-        .map(|node| node.id)
-}
-
-fn is_leader(role: Role) -> bool {
-    role == Role::Leader
+fn leader(members: &[MemberStatus]) -> Option<&NodeStatus> {
+    members.iter().flat_map(|member| &member.node).find(|node| node.role == Role::Leader)
 }
 
 fn summary(nodes: &[DemoNode], login: &Login) -> String {
     let Some(members) = ask_any(nodes, login) else { return "no node answers".to_owned() };
-    let up: Vec<_> = members.iter().filter_map(|member| member.node.as_ref()).collect();
-    match up.iter().find(|node| is_leader(node.role)) {
-        Some(node) => format!(
-            "leader: node {} on {}  term {}  applied {}  {} of {} up",
-            node.id,
-            node.resp,
-            node.term,
-            node.applied,
-            up.len(),
-            members.len()
-        ),
-        None => format!("no leader  {} of {} up", up.len(), members.len()),
+    let up = format!("{} of {} up", members.iter().flat_map(|member| &member.node).count(), members.len());
+    match leader(&members) {
+        Some(NodeStatus { id, resp, term, applied, .. }) => {
+            format!("leader: node {id} on {resp}  term {term}  applied {applied}  {up}")
+        }
+        None => format!("no leader  {up}"),
     }
 }
 
-/// Reports nodes that have exited, with the command to restart each.
-fn note_ended(nodes: &mut [DemoNode], line: &ProgressBar) -> Result<(), Failure> {
-    for node in nodes.iter_mut().filter(|node| !node.ended) {
-        let status = node.child.try_wait().map_err(Failure::because("cannot check a node's process"))?;
-        let Some(status) = status else { continue };
-        node.ended = true;
-        let again = format!("raft-proxy serve --config {}", node.config.display());
-        line.suspend(|| println!("node {} {}; start it again with: {again}", node.id, ending(status)));
+/// Reports the processes that have exited, with the command to restart each.
+fn note_ended(nodes: &mut [DemoNode], servers: &mut [Server], line: &ProgressBar) -> Result<(), Failure> {
+    for DemoNode { id, config, process, .. } in nodes {
+        if let Some(ending) = process.poll_exit()? {
+            let again = format!("raft-proxy serve --config {}", config.display());
+            line.suspend(|| println!("node {id} {ending}; start it again with: {again}"));
+        }
     }
-    Ok(())
-}
-
-fn note_ended_servers(servers: &mut [Server], line: &ProgressBar) -> Result<(), Failure> {
-    for server in servers {
-        if let Some(status) = server.poll_exit()? {
-            let (title, port, ending, again) = (server.title, server.port, ending(status), &server.command);
-            line.suspend(|| println!("the {title} of port {port} {ending}; start it again with: {again}"));
+    for Server { title, port, command, process } in servers {
+        if let Some(ending) = process.poll_exit()? {
+            line.suspend(|| println!("the {title} of port {port} {ending}; start it again with: {command}"));
         }
     }
     Ok(())
 }
 
 fn stop_all(nodes: &mut [DemoNode]) {
-    for node in nodes.iter_mut().filter(|node| !node.ended) {
-        if let Ok(pid) = i32::try_from(node.child.id()) {
-            // This fails harmlessly if the node has just exited.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
-        }
-    }
+    nodes.iter().for_each(|node| node.process.terminate());
     let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
-    for node in nodes {
-        while Instant::now() < deadline && matches!(node.child.try_wait(), Ok(None)) {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        // Both fail only if the process has already exited.
-        let _ = node.child.kill();
-        let _ = node.child.wait();
-    }
+    nodes.iter_mut().for_each(|node| node.process.reap(deadline));
 }

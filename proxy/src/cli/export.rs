@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use adapter::export::BackLengths::{self, Long, Short};
 use adapter::export::{Plan, Scope, Summary, Target};
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command, value_parser};
 
 use super::failure::Failure;
-use super::flags::{json, login, passphrase, read_passphrase};
+use super::flags::{file, json, login, operand, option, passphrase, read_passphrase, switch};
 use super::{backup, private, stream};
 use crate::backup::encryption::Passphrase;
 
@@ -34,43 +34,30 @@ const SERVERS: [(&str, Target, Option<BackLengths>); 12] = [
 ];
 
 pub(super) fn command() -> Command {
-    let flag = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
     Command::new("export")
         .about("Write the data of a cluster or of a backup to an RDB file for Redis or Valkey")
         .arg(
-            Arg::new("file")
-                .value_name("FILE")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The file to write; - for standard output"),
+            operand("file", "FILE", "The file to write; - for standard output")
+                .value_parser(value_parser!(PathBuf)),
         )
         .arg(super::address::arg("from").default_value("127.0.0.1:6400"))
         .args(login())
         .arg(
-            Arg::new("backup")
-                .long("backup")
-                .value_name("FILE")
-                .value_parser(value_parser!(PathBuf))
-                .conflicts_with("without-quorum")
-                .help("Convert this backup instead of a running cluster"),
+            file("backup", "Convert this backup instead of a running cluster")
+                .conflicts_with("without-quorum"),
         )
         .arg(passphrase().requires("backup"))
         .arg(
-            Arg::new("for")
-                .long("for")
-                .value_name("SERVER")
+            option("for", "SERVER", "The server that will load the file; most files load on all of them")
                 .default_value(Target::Redis8.name())
-                .value_parser(SERVERS.map(|(name, ..)| name))
-                .help("The server that will load the file; most files load on all of them"),
+                .value_parser(SERVERS.map(|(name, ..)| name)),
         )
-        .arg(flag(
+        .arg(switch(
             "drop-field-ttls",
             "With --for redis-7.0 or older, export hash fields without their expiry times",
         ))
-        .arg(flag("force", "Replace FILE if it exists"))
-        .arg(flag("without-quorum", "If the node has no quorum, export what it has"))
+        .arg(switch("force", "Replace FILE if it exists"))
+        .arg(switch("without-quorum", "If the node has no quorum, export what it has"))
         .arg(json())
 }
 

@@ -8,43 +8,56 @@ use super::exposed;
 use super::failure::Failure;
 use crate::backup::encryption::Passphrase;
 
+/// A flag without a value.
+pub(super) fn switch(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
+}
+
+/// A flag with a value.
+pub(super) fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name(value).help(help)
+}
+
+/// A flag whose value is a path.
+pub(super) fn file(name: &'static str, help: &'static str) -> Arg {
+    option(name, "FILE", help).value_parser(value_parser!(PathBuf))
+}
+
+/// A required positional argument.
+pub(super) fn operand(name: &'static str, value: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).value_name(value).required(true).help(help)
+}
+
 /// `--json`
 pub(super) fn json() -> Arg {
-    Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print JSON")
+    switch("json", "Print JSON")
 }
 
 /// `--user`, `--password`, and the same TLS flags as redis-cli.
 pub(super) fn login() -> [Arg; 7] {
-    let file = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help)
-    };
     [
-        Arg::new("user")
-            .long("user")
-            .env("RAFT_PROXY_USER")
-            .value_name("NAME")
-            .help("The user to log in as; `default` if omitted"),
-        password(),
+        option("user", "NAME", "The user to log in as; `default` if omitted").env("RAFT_PROXY_USER"),
+        option("password", "PASSWORD", "The clients' password, if one is set")
+            .env("RAFT_PROXY_LISTEN_PASSWORD")
+            .hide_env_values(true),
         file("password-file", "A file with that password").env("RAFT_PROXY_LISTEN_PASSWORD_FILE"),
-        Arg::new("tls")
-            .long("tls")
-            .action(ArgAction::SetTrue)
+        switch("tls", "Use TLS, by default with the system's CAs")
             .env("RAFT_PROXY_TLS")
-            .value_parser(clap::builder::BoolishValueParser::new())
-            .help("Use TLS, by default with the system's CAs"),
+            .value_parser(clap::builder::BoolishValueParser::new()),
         file("cacert", "The CAs that verify the nodes' certificates; implies --tls").env("RAFT_PROXY_CACERT"),
         file("cert", "The client certificate; implies --tls").requires("key").env("RAFT_PROXY_CERT"),
         file("key", "Its private key").requires("cert").env("RAFT_PROXY_KEY"),
     ]
 }
 
+/// `--timeout`, in seconds.
+pub(super) fn timeout(help: &'static str) -> Arg {
+    option("timeout", "SECONDS", help).default_value("60").value_parser(value_parser!(u64).range(1..=86_400))
+}
+
 /// `--passphrase-file`
 pub(super) fn passphrase() -> Arg {
-    Arg::new("passphrase-file")
-        .long("passphrase-file")
-        .value_name("FILE")
-        .value_parser(value_parser!(PathBuf))
-        .help("The file with the backup's encryption passphrase (age format)")
+    file("passphrase-file", "The file with the backup's encryption passphrase (age format)")
 }
 
 /// Reads the passphrase from `--passphrase-file`, if given.
@@ -70,13 +83,4 @@ pub(super) fn read_passphrase_or(
         );
     }
     Ok(Some(passphrase))
-}
-
-fn password() -> Arg {
-    Arg::new("password")
-        .long("password")
-        .env("RAFT_PROXY_LISTEN_PASSWORD")
-        .hide_env_values(true)
-        .value_name("PASSWORD")
-        .help("The clients' password, if one is set")
 }

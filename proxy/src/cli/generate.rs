@@ -3,20 +3,21 @@
 use std::fs;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command, value_parser};
 use clap_complete::Shell;
 
 use super::failure::Failure;
+use super::flags::operand;
 
 /// The subcommand's definition.
 pub(super) fn command() -> Command {
-    let shell = Arg::new("shell").value_name("SHELL").value_parser(value_parser!(Shell)).help("The shell");
-    let dir = Arg::new("dir").value_name("DIR").value_parser(value_parser!(PathBuf)).help("The directory");
+    let shell = operand("shell", "SHELL", "The shell").value_parser(value_parser!(Shell));
+    let dir = operand("dir", "DIR", "The directory").value_parser(value_parser!(PathBuf));
     Command::new("generate")
         .about("Generate shell completions or man pages")
         .subcommand_required(true)
-        .subcommand(Command::new("completions").about("Print a completion script").arg(shell.required(true)))
-        .subcommand(Command::new("man").about("Write a man page for each command").arg(dir.required(true)))
+        .subcommand(Command::new("completions").about("Print a completion script").arg(shell))
+        .subcommand(Command::new("man").about("Write a man page for each command").arg(dir))
 }
 
 /// Generates the requested files for `program`.

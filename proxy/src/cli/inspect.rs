@@ -13,7 +13,7 @@ use tabled::settings::Style;
 
 use super::failure::Failure;
 use super::flags::read_passphrase;
-use super::stream;
+use super::{stream, terminal};
 use crate::telemetry::utc;
 
 /// The warning for a backup that the node could not confirm to be up to date.
@@ -52,14 +52,10 @@ struct Row {
 /// Checks a file and prints what it holds.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let path = Path::new(args.get_one::<String>("file").map_or("", String::as_str));
-    let (survey, file_bytes) = stream::check(path, read_passphrase(args)?.as_ref(), "checking")?;
+    let (survey, file_bytes) = stream::check(path, read_passphrase(args)?.as_ref())?;
     let report = Report::of(path, &survey, file_bytes)?;
-    if args.get_flag("json") {
-        report.print_json()
-    } else {
-        println!("{}", report.table());
-        Ok(())
-    }
+    println!("{}", report.render(args)?);
+    Ok(())
 }
 
 impl Report {
@@ -87,17 +83,12 @@ impl Report {
         })
     }
 
-    pub(super) fn print_json(&self) -> Result<(), Failure> {
-        println!("{}", self.json()?);
-        Ok(())
+    /// The report as a table, or as JSON with `--json`.
+    pub(super) fn render(&self, args: &ArgMatches) -> Result<String, Failure> {
+        if args.get_flag("json") { terminal::json(self) } else { Ok(self.table()) }
     }
 
-    pub(super) fn json(&self) -> Result<String, Failure> {
-        serde_json::to_string_pretty(self).map_err(Failure::because("cannot write JSON"))
-    }
-
-    /// The report as a human-readable table.
-    pub(super) fn table(&self) -> String {
+    fn table(&self) -> String {
         let cluster = if self.cluster_id.is_empty() { "none" } else { &self.cluster_id };
         let by_type: Vec<String> =
             self.keys_by_type.iter().map(|(kind, count)| format!("{kind} {count}")).collect();

@@ -41,10 +41,15 @@ mod terminal;
 use std::io::Write;
 
 use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command, value_parser};
 
 pub(crate) use failure::{Failure, USAGE};
-use flags::{json, login, passphrase};
+use flags::{json, login, operand, option, passphrase, switch};
+
+const ABOUT: &str =
+    "Strong consistency and automatic failover for Redis-protocol storage: Kiwi, or an embedded RocksDB";
+const ADOPTION: &str =
+    "To replicate a running Kiwi, start a node beside it and two more, then run `raft-proxy ctl adopt`.";
 
 /// Runs the command line and exits. Unlike a return from `main`, that is safe while a storage's threads run.
 pub fn run_and_exit() -> ! {
@@ -149,18 +154,14 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
 fn command() -> Command {
     Command::new("raft-proxy")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Strong consistency and automatic failover for Redis-protocol storage: Kiwi, or an embedded RocksDB")
-        .after_help("To replicate a running Kiwi, start a node beside it and two more, then run `raft-proxy ctl adopt`.")
+        .about(ABOUT)
+        .after_help(ADOPTION)
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommand(settings::add(
-            Command::new("serve").about("Run a node").arg(
-                Arg::new("until-stdin-closes")
-                    .long("until-stdin-closes")
-                    .action(ArgAction::SetTrue)
-                    .help("Stop when standard input is closed, as when the parent process has died"),
-            ),
-        ))
+        .subcommand(settings::add(Command::new("serve").about("Run a node").arg(switch(
+            "until-stdin-closes",
+            "Stop when standard input is closed, as when the parent process has died",
+        ))))
         .subcommand(settings::add(Command::new("check").about("Validate a configuration and exit")))
         .subcommand(
             Command::new("config")
@@ -172,10 +173,7 @@ fn command() -> Command {
         .subcommand(
             Command::new("status")
                 .about("Show the nodes of a cluster; exits with 2 without a leader or a majority")
-                .arg(
-                    address::arg("addr")
-                        .default_value("127.0.0.1:6400"),
-                )
+                .arg(address::arg("addr").default_value("127.0.0.1:6400"))
                 .args(login())
                 .arg(json()),
         )
@@ -186,43 +184,25 @@ fn command() -> Command {
         .subcommand(
             Command::new("backup")
                 .about("Write a snapshot of a running cluster to a file")
-                .arg(
-                    address::arg("from")
-                        .default_value("127.0.0.1:6400"),
-                )
+                .arg(address::arg("from").default_value("127.0.0.1:6400"))
                 .args(login())
-                .arg(
-                    Arg::new("force")
-                        .long("force")
-                        .action(ArgAction::SetTrue)
-                        .help("Replace FILE if it exists"),
-                )
-                .arg(
-                    Arg::new("without-quorum")
-                        .long("without-quorum")
-                        .action(ArgAction::SetTrue)
-                        .help("If the node has no quorum, back up what it has, and mark the file as such"),
-                )
-                .arg(
-                    Arg::new("file")
-                        .value_name("FILE")
-                        .required(true)
-                        .help("The file to write; - for standard output"),
-                )
+                .arg(switch("force", "Replace FILE if it exists"))
+                .arg(switch(
+                    "without-quorum",
+                    "If the node has no quorum, back up what it has, and mark the file as such",
+                ))
+                .arg(operand("file", "FILE", "The file to write; - for standard output"))
                 .arg(passphrase())
                 .arg(json()),
         )
         .subcommand(settings::add(
             Command::new("restore")
                 .about("Create the data directory of a new cluster's node from a backup")
-                .arg(Arg::new("file").value_name("FILE").required(true).help("The backup"))
+                .arg(operand("file", "FILE", "The backup"))
                 .arg(passphrase())
                 .arg(
-                    Arg::new("dir")
-                        .long("dir")
-                        .value_name("DIR")
-                        .conflicts_with("node.data_dir")
-                        .help("The directory to create, instead of node.data_dir"),
+                    option("dir", "DIR", "The directory to create, instead of node.data_dir")
+                        .conflicts_with("node.data_dir"),
                 ),
         ))
         .subcommand(archive::command())
@@ -238,18 +218,13 @@ fn command() -> Command {
                     "Turn this stopped node into a single-node cluster, after a permanent loss of the \
                      majority",
                 )
-                .arg(
-                    Arg::new("unsafe")
-                        .long("unsafe")
-                        .action(ArgAction::SetTrue)
-                        .help("Confirm that writes held only by the other members are lost"),
-                ),
+                .arg(switch("unsafe", "Confirm that writes held only by the other members are lost")),
         ))
         .subcommand(
             Command::new("snapshot").about("Work with snapshot files").subcommand_required(true).subcommand(
                 Command::new("inspect")
                     .about("Verify a snapshot or backup file, and summarize its contents")
-                    .arg(Arg::new("file").value_name("FILE").required(true).help("The file"))
+                    .arg(operand("file", "FILE", "The file"))
                     .arg(passphrase())
                     .arg(json()),
             ),
@@ -258,43 +233,27 @@ fn command() -> Command {
             Command::new("demo")
                 .about("Run a whole cluster on this machine, to try things out")
                 .arg(
-                    number("nodes", "N", "3", "The number of nodes, 1 to 7; by default, the number in DIR")
+                    option("nodes", "N", "The number of nodes, 1 to 7; by default, the number in DIR")
+                        .default_value("3")
                         .value_parser(value_parser!(u16).range(1..=7)),
                 )
                 .arg(
-                    number(
+                    option(
                         "port",
                         "PORT",
-                        "6400",
                         "The first node's client port; other nodes use the next ports. Raft ports are 10000 \
                          higher, storage server ports 1000",
                     )
+                    .default_value("6400")
                     .value_parser(value_parser!(u16).range(1024..=55000)),
                 )
+                .arg(switch("tls", "Use TLS for clients and between the nodes, with generated certificates"))
+                .arg(option("dir", "DIR", "Keep all files in this directory; by default, a temporary one"))
                 .arg(
-                    Arg::new("tls")
-                        .long("tls")
-                        .action(ArgAction::SetTrue)
-                        .help("Use TLS for clients and between the nodes, with generated certificates"),
-                )
-                .arg(
-                    Arg::new("dir")
-                        .long("dir")
-                        .value_name("DIR")
-                        .help("Keep all files in this directory; by default, a temporary one"),
-                )
-                .arg(
-                    Arg::new("backend")
-                        .long("backend")
-                        .value_name("KIND")
+                    option("backend", "KIND", "The storage; by default, the one in DIR")
                         .default_value(conf::Storage::default().kind.name())
-                        .value_parser(PossibleValuesParser::new(adapter::names()))
-                        .help("The storage; by default, the one in DIR"),
+                        .value_parser(PossibleValuesParser::new(adapter::names())),
                 )
                 .args(demo::servers::options()),
         )
-}
-
-fn number(name: &'static str, value: &'static str, default: &'static str, help: &'static str) -> Arg {
-    Arg::new(name).long(name).value_name(value).default_value(default).help(help)
 }

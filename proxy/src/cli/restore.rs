@@ -40,7 +40,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     // An unencrypted backup needs no passphrase, whatever the configuration says.
     let configured = config.backup.passphrase_file.as_ref().filter(|_| stream::open(path, None).is_err());
     let passphrase = read_passphrase_or(args, configured)?;
-    let (survey, length) = stream::check(path, passphrase.as_ref(), "checking")?;
+    let (survey, length) = stream::check(path, passphrase.as_ref())?;
     if Origin::of(&survey.header.applied.position).is_ok_and(|origin| origin.without_quorum) {
         eprintln!("Warning: {} was {WITHOUT_QUORUM}.", path.display());
     }

@@ -6,10 +6,10 @@ use adapter::command::selection::Selection;
 use adapter::keyspace::MAX_DATABASES;
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
+use super::flags::{option, switch};
+
 pub(super) fn args() -> [Arg; 4] {
-    let repeated = |name: &'static str, value: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(value).action(ArgAction::Append).help(help)
-    };
+    let repeated = |name, value, help| option(name, value, help).action(ArgAction::Append);
     [
         repeated("match", "PATTERN", "Copy only keys that match; may be repeated")
             .value_parser(value_parser!(OsString)),
@@ -17,10 +17,10 @@ pub(super) fn args() -> [Arg; 4] {
             .value_parser(value_parser!(OsString)),
         repeated("map-db", "FROM:TO", "Put the keys of one database into another; may be repeated")
             .value_parser(parse_mapping),
-        Arg::new("skip-unsupported")
-            .long("skip-unsupported")
-            .action(ArgAction::SetTrue)
-            .help("Leave out keys of unsupported types and unknown commands of an AOF, and list them"),
+        switch(
+            "skip-unsupported",
+            "Leave out keys of unsupported types and unknown commands of an AOF, and list them",
+        ),
     ]
 }
 

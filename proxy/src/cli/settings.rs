@@ -8,6 +8,7 @@ use conf::origin::Origin;
 use conf::{ClusterConfig, Loaded};
 
 use super::failure::Failure;
+use super::flags::option;
 use crate::config::sources::Sources;
 
 /// Adds `--config` and one flag for each option.
@@ -15,14 +16,7 @@ pub(super) fn add(command: Command) -> Command {
     let command = command
         .after_help("Every option of the configuration is also a flag; --help lists them.")
         .after_long_help("")
-        .arg(
-            Arg::new("config")
-                .long("config")
-                .short('c')
-                .env("RAFT_PROXY_CONFIG")
-                .value_name("FILE")
-                .help("The cluster.conf to read"),
-        );
+        .arg(option("config", "FILE", "The cluster.conf to read").short('c').env("RAFT_PROXY_CONFIG"));
     options::all().fold(command, |command, option| {
         let default = option.default();
         let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };

@@ -14,7 +14,7 @@ use crate::cluster::content::Content;
 use crate::conditions::{Verdict, unavailability};
 use crate::telemetry::utc::rfc3339;
 
-#[derive(Tabled)]
+#[derive(Default, Tabled)]
 struct Row {
     id: u64,
     role: String,
@@ -36,8 +36,7 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
     let address = args.get_one::<String>("addr").map_or("127.0.0.1:6400", String::as_str);
     let Verdict { members, conditions, contents } = ask_verdict(address, &Login::of(args)?, patience)?;
     if args.get_flag("json") {
-        let text = serde_json::to_string_pretty(&members).map_err(Failure::because("cannot write JSON"))?;
-        println!("{text}");
+        println!("{}", terminal::json(&members)?);
     } else {
         let last = members.iter().filter_map(|member| member.node.as_ref()).map(|node| node.last_log).max();
         let rows = members.iter().map(|member| row(member, last.unwrap_or(0), contents.get(&member.id)));
@@ -75,12 +74,7 @@ fn row(member: &MemberStatus, last: u64, content: Option<&Content>) -> Row {
             id: member.id,
             role: "unreachable".to_owned(),
             address: member.raft.clone(),
-            term: String::new(),
-            last_log: String::new(),
-            applied: String::new(),
-            lag: String::new(),
-            storage: String::new(),
-            uptime: String::new(),
+            ..Row::default()
         };
     };
     Row {

@@ -32,14 +32,10 @@ pub(super) fn open(path: &Path, passphrase: Option<&Passphrase>) -> Result<Box<d
 }
 
 /// Verifies a snapshot file, and returns its summary and size. An error includes the byte offset.
-pub(super) fn check(
-    path: &Path,
-    passphrase: Option<&Passphrase>,
-    what: &'static str,
-) -> Result<(Survey, u64), Failure> {
+pub(super) fn check(path: &Path, passphrase: Option<&Passphrase>) -> Result<(Survey, u64), Failure> {
     let length = fs::metadata(path).map_err(Failure::because(path.display()))?.len();
     let input = open(path, passphrase)?;
-    let bar = bar(what, Some(length));
+    let bar = bar("checking", Some(length));
     let found = survey(bar.wrap_read(input));
     let at = bar.position();
     bar.finish_and_clear();

@@ -1,8 +1,11 @@
 //! Output that fits the terminal. Without one, and without `COLUMNS`, nothing is wrapped.
 
+use serde::Serialize;
 use tabled::settings::peaker::Priority;
 use tabled::settings::{Style, Width};
 use tabled::{Table, Tabled};
+
+use super::failure::Failure;
 
 fn width() -> Option<usize> {
     let of_terminal = terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| width.0.into());
@@ -16,6 +19,10 @@ pub(super) fn print_table(rows: impl IntoIterator<Item: Tabled>) {
         table.with(Width::wrap(width).keep_words(true).priority(Priority::max(true)));
     }
     println!("{table}");
+}
+
+pub(super) fn json(value: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string_pretty(value).map_err(Failure::because("cannot write JSON"))
 }
 
 /// Continuation lines are indented.

@@ -51,14 +51,10 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
     replay::export((archive, catalog), (base, target), scratch.path(), &mut out)?;
     out.finish().and_then(|()| file.as_file().sync_all()).map_err(Failure::because(&cannot))?;
 
-    let checked = stream::check(file.path(), passphrase, "checking");
+    let checked = stream::check(file.path(), passphrase);
     let (survey, bytes) = checked.map_err(Failure::because(base.path(&catalog.timeline)))?;
     let report = Report::of(path, &survey, bytes)?;
     backup::name(file, path, force)?;
-    if args.get_flag("json") {
-        report.print_json()
-    } else {
-        println!("{}", report.table());
-        Ok(())
-    }
+    println!("{}", report.render(args)?);
+    Ok(())
 }

@@ -4,19 +4,16 @@ mod export;
 mod list;
 mod log;
 
-use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use clap::{ArgGroup, ArgMatches, Command, value_parser};
 
 use super::failure::Failure;
-use super::flags::json;
+use super::flags::{json, operand, option, switch};
 use super::settings;
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
 use crate::telemetry::utc;
 
 pub(super) fn command() -> Command {
-    let option = |name: &'static str, value: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(value).help(help)
-    };
     let timeline = || option("timeline", "NAME", "The timeline to read, if the destination has several");
     let time = |name, help| option(name, "TIME", help).value_parser(time);
     let index = |name, help| option(name, "INDEX", help).value_parser(value_parser!(u64));
@@ -29,7 +26,7 @@ pub(super) fn command() -> Command {
         .arg(time("since", "Only commands from this time on, such as 2026-01-31T12:00:00Z"));
     let export = Command::new("export")
         .about("Write the data as of a point in the log to a backup file; by default, the latest")
-        .arg(Arg::new("file").value_name("FILE").required(true).help("The file to write"))
+        .arg(operand("file", "FILE", "The file to write"))
         .arg(timeline())
         .arg(
             option("before", "POSITION", "Stop before this command, as `archive log` shows it: INDEX:NUMBER")
@@ -39,7 +36,7 @@ pub(super) fn command() -> Command {
         .arg(time("to-time", "Stop after the last write up to this time, such as 2026-01-31T12:00:00Z"))
         .group(ArgGroup::new("target").args(["before", "to-index", "to-time"]))
         .arg(index("base", "Start from the backup at this index instead of the newest that fits"))
-        .arg(Arg::new("force").long("force").action(ArgAction::SetTrue).help("Replace FILE if it exists"))
+        .arg(switch("force", "Replace FILE if it exists"))
         .arg(json());
     Command::new("archive")
         .about("Read scheduled backups and the archived log from backup.destination")

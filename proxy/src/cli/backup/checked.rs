@@ -1,6 +1,6 @@
 //! Verifies a snapshot on a background thread while it is streamed to an output.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, Cursor, Read, Write};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
@@ -10,38 +10,26 @@ use adapter::snapshot::{Survey, survey};
 /// The number of chunks that may be queued for verification.
 const WAITING: usize = 4;
 
-type Checking = JoinHandle<Result<Survey, StorageError>>;
-
-/// The stream is not a valid snapshot, or could not be verified.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum CheckError {
-    #[error("the verification was interrupted")]
-    EndedEarly,
-    #[error(transparent)]
-    Damaged(#[from] StorageError),
-}
-
 /// A writer that forwards and verifies a snapshot.
 pub(super) struct VerifyingWriter<W> {
     output: W,
     bytes: u64,
-    pieces: Option<SyncSender<Vec<u8>>>,
-    checking: Option<Checking>,
+    pieces: SyncSender<Vec<u8>>,
+    checking: JoinHandle<Result<Survey, StorageError>>,
 }
 
 impl<W: Write> VerifyingWriter<W> {
     pub(super) fn new(output: W) -> Self {
         let (pieces, received) = sync_channel(WAITING);
-        let checking = std::thread::spawn(move || survey(ChunkReader { received, piece: Vec::new(), at: 0 }));
-        Self { output, bytes: 0, pieces: Some(pieces), checking: Some(checking) }
+        let checking = std::thread::spawn(move || survey(ChunkReader { received, piece: Cursor::default() }));
+        Self { output, bytes: 0, pieces, checking }
     }
 
     /// Returns the snapshot's summary and size, or an error if it is truncated or corrupt.
-    pub(super) fn finish(mut self) -> Result<(Survey, u64), CheckError> {
-        drop(self.pieces.take());
-        let ended = self.checking.take().and_then(|checking| checking.join().ok());
-        let survey = ended.ok_or(CheckError::EndedEarly)??;
-        Ok((survey, self.bytes))
+    pub(super) fn finish(self) -> Result<(Survey, u64), String> {
+        drop(self.pieces);
+        let survey = self.checking.join().map_err(|_| "the verification was interrupted")?;
+        Ok((survey.map_err(|error| error.to_string())?, self.bytes))
     }
 }
 
@@ -50,9 +38,7 @@ impl<W: Write> Write for VerifyingWriter<W> {
         self.output.write_all(piece)?;
         self.bytes += piece.len() as u64;
         // The verifier exits on the first error, which `finish` reports.
-        if self.pieces.as_ref().is_some_and(|pieces| pieces.send(piece.to_owned()).is_err()) {
-            self.pieces = None;
-        }
+        let _ = self.pieces.send(piece.to_owned());
         Ok(piece.len())
     }
 
@@ -64,25 +50,20 @@ impl<W: Write> Write for VerifyingWriter<W> {
 /// Reads chunks from a channel, with EOF when the sender is dropped.
 struct ChunkReader {
     received: Receiver<Vec<u8>>,
-    piece: Vec<u8>,
-    at: usize,
+    piece: Cursor<Vec<u8>>,
 }
 
 impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.at == self.piece.len() {
+        while self.piece.fill_buf()?.is_empty() {
             let Ok(piece) = self.received.recv() else { return Ok(0) };
-            (self.piece, self.at) = (piece, 0);
+            self.piece = Cursor::new(piece);
         }
-        let length = buffer.len().min(self.piece.len() - self.at);
-        buffer[..length].copy_from_slice(&self.piece[self.at..self.at + length]);
-        self.at += length;
-        Ok(length)
+        self.piece.read(buffer)
     }
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

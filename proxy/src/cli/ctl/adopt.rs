@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use adapter::command::adoption::HAS_DATA;
 use adapter::{Claim, ImportProgress};
-use clap::{Arg, ArgAction, Command, value_parser};
+use clap::{Command, value_parser};
 use indicatif::{HumanBytes, HumanDuration, ProgressBar, ProgressStyle};
 use serde_json::json;
 
@@ -13,6 +13,7 @@ use super::POLL;
 use super::call::{Call, fields};
 use crate::cli::client::Client;
 use crate::cli::failure::Failure;
+use crate::cli::flags::{option, switch};
 use crate::cli::status;
 use crate::cluster::adoption::PAUSES;
 use crate::cluster::adoption::report::{Reports, candidates, claiming};
@@ -21,26 +22,17 @@ use crate::conditions::{Verdict, unavailability};
 const ADOPT: [&str; 3] = ["RAFT.CLUSTER", "INIT", "ADOPT"];
 
 pub(super) fn command() -> Command {
-    let switch = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
     let pause =
         |text: &str| conf::backup::duration(text, PAUSES).map_err(|expected| format!("expected {expected}"));
     Command::new("adopt").about("Replicate the data of a running Kiwi, while the sidecars serve it").args([
         switch("dry-run", "Read all data, report its size and any obstacles, and change nothing"),
         switch("abort", "Discard the copy; Kiwi keeps its data, and goes on serving")
             .conflicts_with_all(["dry-run", "node"]),
-        Arg::new("max-pause")
-            .long("max-pause")
-            .value_name("DURATION")
+        option("max-pause", "DURATION", "How long clients may wait at the switch")
             .default_value("2s")
-            .value_parser(pause)
-            .help("How long clients may wait at the switch"),
-        Arg::new("node")
-            .long("node")
-            .value_name("ID")
-            .value_parser(value_parser!(u64))
-            .help("The node to adopt from, if several Kiwis have data"),
+            .value_parser(pause),
+        option("node", "ID", "The node to adopt from, if several Kiwis have data")
+            .value_parser(value_parser!(u64)),
     ])
 }
 

@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
+use raft::status::MemberStatus;
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::{Value, json};
+use tabled::settings::Style;
+use tabled::{Table, Tabled};
 
 use crate::cli::client::{Client, Login};
 use crate::cli::failure::Failure;
+use crate::cli::{status, terminal};
 
 /// One invocation of `ctl`.
 pub(super) struct Call<'a> {
@@ -30,6 +34,11 @@ impl Call<'_> {
         Client::connect(self.address, &self.login, Duration::from_secs(7 * 86_400))
     }
 
+    /// The status of all members.
+    pub(super) fn members(&self) -> Result<Vec<MemberStatus>, Failure> {
+        status::ask(self.address, &self.login, self.patience)
+    }
+
     /// Sends one command.
     pub(super) fn ask(&self, command: &[&str]) -> Result<BytesFrame, Failure> {
         self.client()?.call(command)
@@ -49,24 +58,17 @@ impl Call<'_> {
         self.show(&done.to_string(), json!({ "done": done.to_string(), "reply": plain(reply) }))
     }
 
-    /// Like [`Self::change`], but honours `--force`.
-    pub(super) fn change_by_force(
-        &self,
-        command: &[&str],
-        done: impl std::fmt::Display,
-    ) -> Result<(), Failure> {
-        self.change(&self.forced(command), done)
-    }
-
     /// Appends `FORCE` to the command if `--force` was given.
     pub(super) fn forced<'a>(&self, command: &[&'a str]) -> Vec<&'a str> {
         let force: &[&str] = if self.args.get_flag("force") { &["FORCE"] } else { &[] };
         [command, force].concat()
     }
 
-    /// Prints a line, or JSON.
+    /// Prints text, or JSON.
     pub(super) fn show(&self, line: &str, value: Value) -> Result<(), Failure> {
-        if self.args.get_flag("json") { print_json(&value) } else { print_line(line) }
+        let text = if self.args.get_flag("json") { &terminal::json(&value)? } else { line };
+        println!("{text}");
+        Ok(())
     }
 
     /// An argument; empty if it is not given.
@@ -79,6 +81,10 @@ impl Call<'_> {
         // Not every subcommand has this argument.
         self.args.try_get_one::<u64>("id").ok().flatten().map(u64::to_string).unwrap_or_default()
     }
+}
+
+pub(super) fn table(rows: impl IntoIterator<Item: Tabled>) -> String {
+    Table::new(rows).with(Style::sharp()).to_string()
 }
 
 /// A reply as JSON.
@@ -99,16 +105,4 @@ pub(super) fn fields(frame: &BytesFrame) -> Value {
     let reply = plain(frame);
     let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
     pairs.filter_map(|pair| Some((pair[0].as_str()?, pair[1].clone()))).collect()
-}
-
-/// Prints JSON.
-pub(super) fn print_json(value: &Value) -> Result<(), Failure> {
-    let text = serde_json::to_string_pretty(value).map_err(Failure::because("cannot write JSON"))?;
-    println!("{text}");
-    Ok(())
-}
-
-fn print_line(line: &str) -> Result<(), Failure> {
-    println!("{line}");
-    Ok(())
 }

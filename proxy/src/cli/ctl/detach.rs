@@ -1,19 +1,17 @@
 //! `ctl detach`: makes a node's storage server usable on its own.
 
-use clap::{Arg, ArgAction, Command};
+use clap::Command;
 
 use super::call::{Call, fields};
 use crate::cli::failure::Failure;
+use crate::cli::flags::switch;
 
 const CLOSED: &str = "The cluster refuses writes until `raft-proxy ctl read-only off`";
 
 pub(super) fn command() -> Command {
-    Command::new("detach").about("Make a node's Kiwi usable on its own, and stop using it").arg(
-        Arg::new("read-only")
-            .long("read-only")
-            .action(ArgAction::SetTrue)
-            .help("Close the cluster to writes first, so that Kiwi misses none"),
-    )
+    Command::new("detach")
+        .about("Make a node's Kiwi usable on its own, and stop using it")
+        .arg(switch("read-only", "Close the cluster to writes first, so that Kiwi misses none"))
 }
 
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {

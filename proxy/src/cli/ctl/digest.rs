@@ -3,12 +3,10 @@
 use raft::status::{MemberStatus, NodeStatus};
 use serde_json::{Value, json};
 use tabled::Tabled;
-use tabled::settings::Style;
 
 use super::super::client::Client;
 use super::super::failure::Failure;
-use super::super::status;
-use super::call::{Call, plain, print_json};
+use super::call::{Call, plain, table};
 
 /// For each attempt, how far past the newest log entry the nodes are compared. An idle cluster needs 0. The offset then
 /// grows until concurrent writes no longer pass the index before all nodes have the request. The second 0 is for a
@@ -38,12 +36,6 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     call.show(&format!("{digest} at index {index}"), json!({ "index": index, "digest": digest }))
 }
 
-struct Node {
-    id: u64,
-    address: String,
-    last_log: u64,
-}
-
 fn compare(call: &Call<'_>) -> Result<(), Failure> {
     let mut failure = Failure::Failed("there is no node to query".to_owned());
     for ahead in AHEAD {
@@ -57,17 +49,15 @@ fn compare(call: &Call<'_>) -> Result<(), Failure> {
     Err(failure)
 }
 
-fn nodes(call: &Call<'_>) -> Result<Vec<Node>, Failure> {
-    let members = status::ask(call.address, &call.login, call.patience)?;
-    let node = |member: MemberStatus| match member.node {
-        Some(NodeStatus { id, resp, last_log, .. }) => Ok(Node { id, address: resp, last_log }),
-        None => Err(Failure::Failed(format!("node {} is unreachable", member.id))),
+fn nodes(call: &Call<'_>) -> Result<Vec<NodeStatus>, Failure> {
+    let node = |MemberStatus { id, node, .. }| {
+        node.ok_or_else(|| Failure::Failed(format!("node {id} is unreachable")))
     };
-    members.into_iter().map(node).collect()
+    call.members()?.into_iter().map(node).collect()
 }
 
 /// Queries the nodes concurrently, because each blocks until it has applied `index`.
-fn ask_all(call: &Call<'_>, nodes: &[Node], index: u64) -> Result<Vec<Row>, Failure> {
+fn ask_all(call: &Call<'_>, nodes: &[NodeStatus], index: u64) -> Result<Vec<Row>, Failure> {
     std::thread::scope(|scope| {
         let asked: Vec<_> =
             nodes.iter().map(|node| scope.spawn(move || ask_one(call, node, index))).collect();
@@ -76,21 +66,17 @@ fn ask_all(call: &Call<'_>, nodes: &[Node], index: u64) -> Result<Vec<Row>, Fail
     })
 }
 
-fn ask_one(call: &Call<'_>, node: &Node, index: u64) -> Result<Row, Failure> {
-    let mut client = Client::connect(&node.address, &call.login, call.patience)?;
+fn ask_one(call: &Call<'_>, node: &NodeStatus, index: u64) -> Result<Row, Failure> {
+    let mut client = Client::connect(&node.resp, &call.login, call.patience)?;
     let reply = plain(&client.call(&["RAFT.DIGEST", "AT", &index.to_string()])?);
     let digest = reply[1].as_str().unwrap_or_default().to_owned();
-    Ok(Row { id: node.id, address: node.address.clone(), index, digest })
+    Ok(Row { id: node.id, address: node.resp.clone(), index, digest })
 }
 
 fn show(call: &Call<'_>, rows: &[Row]) -> Result<(), Failure> {
     let equal = rows.windows(2).all(|pair| pair[0].digest == pair[1].digest);
-    if call.args.get_flag("json") {
-        let node = |row: &Row| json!({ "id": row.id, "address": row.address, "digest": row.digest });
-        let nodes: Vec<Value> = rows.iter().map(node).collect();
-        print_json(&json!({ "equal": equal, "index": rows.first().map(|row| row.index), "nodes": nodes }))?;
-    } else {
-        println!("{}", tabled::Table::new(rows).with(Style::sharp()));
-    }
+    let node = |row: &Row| json!({ "id": row.id, "address": row.address, "digest": row.digest });
+    let (index, nodes) = (rows.first().map(|row| row.index), rows.iter().map(node).collect::<Value>());
+    call.show(&table(rows), json!({ "equal": equal, "index": index, "nodes": nodes }))?;
     if equal { Ok(()) } else { Err(Failure::Unhealthy("the nodes' data differ".to_owned())) }
 }

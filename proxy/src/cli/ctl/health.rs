@@ -1,18 +1,20 @@
 //! `raft-proxy ctl health`: checks that every node is healthy and the cluster is available.
 
 use raft::status::MemberStatus;
+use serde::Serialize;
 use serde_json::json;
 use tabled::Tabled;
 
 use super::super::failure::Failure;
 use super::super::{status, terminal};
-use super::call::{Call, print_json};
+use super::call::Call;
 use crate::conditions::{CRITICAL, Condition, Verdict};
 
-#[derive(Tabled)]
+#[derive(Serialize, Tabled)]
 struct Row {
     id: u64,
     address: String,
+    #[serde(rename = "healthy")]
     health: bool,
     error: String,
 }
@@ -23,15 +25,8 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     let rows: Vec<Row> = members.iter().map(|member| row(member, &conditions)).collect();
     let (cluster, healthy) = (messages(&conditions, None), conditions.is_empty());
     if call.args.get_flag("json") {
-        let nodes: Vec<_> = rows
-            .iter()
-            .map(|row| {
-                json!({ "id": row.id, "address": row.address, "healthy": row.health, "error": row.error })
-            })
-            .collect();
-        print_json(
-            &json!({ "healthy": healthy, "error": cluster, "nodes": nodes, "conditions": conditions }),
-        )?;
+        let report = json!({ "healthy": healthy, "error": cluster, "nodes": rows, "conditions": conditions });
+        println!("{}", terminal::json(&report)?);
     } else {
         terminal::print_table(&rows);
         conditions.iter().for_each(terminal::print_wrapped);

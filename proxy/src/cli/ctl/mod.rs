@@ -5,7 +5,6 @@
 
 mod adopt;
 mod call;
-mod compact;
 mod detach;
 mod digest;
 mod health;
@@ -16,13 +15,13 @@ mod void;
 
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgMatches, Command, value_parser};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::json;
 
 use super::client::Login;
 use super::failure::Failure;
-use super::flags::{json as json_flag, login};
+use super::flags::{json, login, operand, option, switch, timeout};
 use super::status;
 use call::{Call, plain};
 
@@ -31,19 +30,8 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// The subcommands.
 pub(super) fn command() -> Command {
-    let id = || {
-        Arg::new("id")
-            .value_name("ID")
-            .required(true)
-            .value_parser(value_parser!(u64).range(1..))
-            .help("The node's id")
-    };
-    let force = || {
-        Arg::new("force")
-            .long("force")
-            .action(ArgAction::SetTrue)
-            .help("Proceed even if the cluster could lose its majority")
-    };
+    let id = || operand("id", "ID", "The node's id").value_parser(value_parser!(u64).range(1..));
+    let force = || switch("force", "Proceed even if the cluster could lose its majority");
     let absent = || force().help("Proceed even if no node with the cluster's secret is at the address yet");
     Command::new("ctl")
         .about("Inspect or change a cluster")
@@ -51,16 +39,8 @@ pub(super) fn command() -> Command {
         .arg_required_else_help(true)
         .arg(super::address::arg("addr").default_value("127.0.0.1:6400").global(true))
         .args(login().map(|arg| arg.global(true)))
-        .arg(json_flag().global(true))
-        .arg(
-            Arg::new("timeout")
-                .long("timeout")
-                .value_name("SECONDS")
-                .default_value("60")
-                .value_parser(value_parser!(u64).range(1..=86_400))
-                .global(true)
-                .help("The timeout"),
-        )
+        .arg(json().global(true))
+        .arg(timeout("The timeout").global(true))
         .subcommand(
             Command::new("status")
                 .about("Show the status of all nodes; exits with 2 without a leader or a majority"),
@@ -74,18 +54,12 @@ pub(super) fn command() -> Command {
             Command::new("digest")
                 .about("Show the digest of a node's data")
                 .arg(
-                    Arg::new("at")
-                        .long("at")
-                        .value_name("INDEX")
-                        .value_parser(value_parser!(u64).range(1..=i64::MAX as u64))
-                        .help("Wait for this log index, and show the digest there"),
+                    option("at", "INDEX", "Wait for this log index, and show the digest there")
+                        .value_parser(value_parser!(u64).range(1..=i64::MAX as u64)),
                 )
                 .arg(
-                    Arg::new("all")
-                        .long("all")
-                        .action(ArgAction::SetTrue)
-                        .conflicts_with("at")
-                        .help("Compare all nodes at one index; exits with 2 if they differ"),
+                    switch("all", "Compare all nodes at one index; exits with 2 if they differ")
+                        .conflicts_with("at"),
                 ),
         )
         .subcommand(Command::new("snapshot").about("Take a snapshot on a node, and wait for it"))
@@ -94,33 +68,28 @@ pub(super) fn command() -> Command {
         ))
         .subcommand(
             Command::new("join").about("Make a node without a cluster join one").arg(
-                Arg::new("seeds")
-                    .value_name("HOST:PORT")
-                    .required(true)
-                    .num_args(1..)
-                    .help("Members of the cluster, tried in order, or an SRV record name"),
+                operand(
+                    "seeds",
+                    "HOST:PORT",
+                    "Members of the cluster, tried in order, or an SRV record name",
+                )
+                .num_args(1..),
             ),
         )
         .subcommand(
             Command::new("version")
                 .about("Show the cluster version, and the newest version that each node supports")
-                .arg(
-                    Arg::new("finalize")
-                        .long("finalize")
-                        .action(ArgAction::SetTrue)
-                        .help("Raise it to the newest that all nodes support; this cannot be undone"),
-                ),
+                .arg(switch(
+                    "finalize",
+                    "Raise it to the newest that all nodes support; this cannot be undone",
+                )),
         )
         .subcommand(adopt::command())
         .subcommand(detach::command())
         .subcommand(
-            Command::new("read-only").about("Close the cluster to writes, or open it again").arg(
-                Arg::new("mode")
-                    .value_name("MODE")
-                    .required(true)
-                    .value_parser(["on", "off"])
-                    .help("Whether writes are refused"),
-            ),
+            Command::new("read-only")
+                .about("Close the cluster to writes, or open it again")
+                .arg(operand("mode", "MODE", "Whether writes are refused").value_parser(["on", "off"])),
         )
         .subcommand(void::command())
         .subcommand(
@@ -131,13 +100,10 @@ pub(super) fn command() -> Command {
             Command::new("add")
                 .about("Add a node to the cluster")
                 .arg(
-                    Arg::new("id")
-                        .value_name("ID")
-                        .required(true)
-                        .value_parser(value_parser!(u64))
-                        .help("Its id; 0 to allocate an unused one"),
+                    operand("id", "ID", "Its id; 0 to allocate an unused one")
+                        .value_parser(value_parser!(u64)),
                 )
-                .arg(Arg::new("node").value_name("HOST:PORT").required(true).help("Its Raft port"))
+                .arg(operand("node", "HOST:PORT", "Its Raft port"))
                 .arg(absent()),
         )
         .subcommand(Command::new("remove").about("Remove a node from the cluster").arg(id()).arg(force()))
@@ -146,13 +112,10 @@ pub(super) fn command() -> Command {
                 .about("Replace a node with a new one")
                 .arg(id())
                 .arg(
-                    Arg::new("new")
-                        .value_name("NEW-ID")
-                        .required(true)
-                        .value_parser(value_parser!(u64))
-                        .help("The new node's id; 0 to allocate an unused one"),
+                    operand("new", "NEW-ID", "The new node's id; 0 to allocate an unused one")
+                        .value_parser(value_parser!(u64)),
                 )
-                .arg(Arg::new("node").value_name("HOST:PORT").required(true).help("The new node's Raft port"))
+                .arg(operand("node", "HOST:PORT", "The new node's Raft port"))
                 .arg(absent()),
         )
         .subcommand(Command::new("promote").about("Promote a learner to a voter").arg(id()))
@@ -199,12 +162,15 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             call.change(&["RAFT.CLUSTER", "READONLY", mode], format_args!("read-only mode is {mode}"))
         }
         "void" => void::run(&call),
-        "compact" => compact::run(&call),
+        "compact" => {
+            call.patient_client()?.call(&["RAFT.NODE", "COMPACT"])?;
+            call.show("The node's files are compacted", json!({ "compacted": true }))
+        }
         "detach" => detach::run(&call),
         "leave" => call.change(&["RAFT.CLUSTER", "LEAVE"], "the node has left its cluster"),
         "add" => add(&call, &["RAFT.NODE", "ADD", &id, call.text("node")]),
         "remove" => {
-            call.change_by_force(&["RAFT.NODE", "REMOVE", &id], format_args!("node {id} was removed"))
+            call.change(&call.forced(&["RAFT.NODE", "REMOVE", &id]), format_args!("node {id} was removed"))
         }
         "replace" => {
             let new = args.get_one::<u64>("new").map(u64::to_string).unwrap_or_default();
@@ -212,7 +178,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         }
         "promote" => call.change(&["RAFT.NODE", "PROMOTE", &id], format_args!("node {id} is a voter")),
         "demote" => {
-            call.change_by_force(&["RAFT.NODE", "DEMOTE", &id], format_args!("node {id} is a learner"))
+            call.change(&call.forced(&["RAFT.NODE", "DEMOTE", &id]), format_args!("node {id} is a learner"))
         }
         "transfer" if id.is_empty() => call.change(&["RAFT.TRANSFER_LEADER"], "another node is the leader"),
         "transfer" => call.change(&["RAFT.TRANSFER_LEADER", &id], format_args!("node {id} is the leader")),

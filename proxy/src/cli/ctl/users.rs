@@ -1,10 +1,11 @@
 //! `raft-proxy ctl user`: manages users with common permission presets.
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{ArgMatches, Command};
 use serde_json::json;
 
 use super::super::failure::Failure;
 use super::call::{Call, plain};
+use crate::cli::flags::{operand, option, switch};
 
 /// The permissions of an application user: everything except administrative and dangerous commands. Redis classes INFO,
 /// KEYS, ROLE and SORT as such, but applications and client libraries need them.
@@ -54,8 +55,7 @@ const VIEWER: &[&str] = &["+@connection", "-@dangerous", "+info", "+role", "+raf
 const SENTINEL: &[&str] = &["+sentinel", "-sentinel|failover"];
 
 pub(super) fn command() -> Command {
-    let name = || Arg::new("name").value_name("NAME").required(true).help("The user's name");
-    let pattern = Arg::new("keys").long("keys").value_name("PATTERN").num_args(1..);
+    let name = || operand("name", "NAME", "The user's name");
     Command::new("user")
         .about("Add, list and remove users; use ACL SETUSER for other permissions")
         .subcommand_required(true)
@@ -63,19 +63,11 @@ pub(super) fn command() -> Command {
             Command::new("add")
                 .about("Add an application user without admin permissions, and print its password")
                 .arg(name())
-                .arg(pattern.help("The keys that it may access; all by default"))
+                .arg(option("keys", "PATTERN", "The keys that it may access; all by default").num_args(1..))
+                .arg(switch("read-only", "Allow only reads"))
                 .arg(
-                    Arg::new("read-only")
-                        .long("read-only")
-                        .action(clap::ArgAction::SetTrue)
-                        .help("Allow only reads"),
-                )
-                .arg(
-                    Arg::new("viewer")
-                        .long("viewer")
-                        .action(clap::ArgAction::SetTrue)
-                        .conflicts_with_all(["keys", "read-only"])
-                        .help("Show the cluster's state, but no keys"),
+                    switch("viewer", "Show the cluster's state, but no keys")
+                        .conflicts_with_all(["keys", "read-only"]),
                 ),
         )
         .subcommand(Command::new("list").about("List the users and their permissions"))

@@ -2,13 +2,11 @@
 
 use serde_json::json;
 use tabled::Tabled;
-use tabled::settings::Style;
 
 use super::super::failure::Failure;
-use super::super::status;
-use super::call::{Call, plain, print_json};
+use super::call::{Call, plain, table};
 
-#[derive(Tabled)]
+#[derive(Default, Tabled)]
 struct Row {
     id: u64,
     program: String,
@@ -23,19 +21,16 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if call.args.get_flag("finalize") {
         return finalize(call);
     }
-    let members = status::ask(call.address, &call.login, call.patience)?;
-    if call.args.get_flag("json") {
-        let rows = members.iter().map(|member| {
-            let node = member.node.as_ref();
-            json!({
-                "id": member.id,
-                "program": node.map(|node| &node.program),
-                "cluster_version": node.map(|node| node.cluster_version),
-                "newest_version": node.map(|node| node.newest_version),
-            })
-        });
-        return print_json(&rows.collect::<Vec<_>>().into());
-    }
+    let members = call.members()?;
+    let report = members.iter().map(|member| {
+        let node = member.node.as_ref();
+        json!({
+            "id": member.id,
+            "program": node.map(|node| &node.program),
+            "cluster_version": node.map(|node| node.cluster_version),
+            "newest_version": node.map(|node| node.newest_version),
+        })
+    });
     let rows = members.iter().map(|member| match &member.node {
         Some(node) => Row {
             id: member.id,
@@ -43,15 +38,9 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
             version: node.cluster_version.to_string(),
             newest: node.newest_version.to_string(),
         },
-        None => Row {
-            id: member.id,
-            program: "unreachable".to_owned(),
-            version: String::new(),
-            newest: String::new(),
-        },
+        None => Row { id: member.id, program: "unreachable".to_owned(), ..Row::default() },
     });
-    println!("{}", tabled::Table::new(rows).with(Style::sharp()));
-    Ok(())
+    call.show(&table(rows), report.collect())
 }
 
 /// A leader that has not been upgraded knows no newer version, and replies `OK` with the current one.
@@ -59,7 +48,7 @@ fn finalize(call: &Call<'_>) -> Result<(), Failure> {
     let reply = call.ask(&["RAFT.CLUSTER", "VERSION", "FINALIZE"])?;
     let version = plain(&reply).as_str().and_then(|text| text.strip_prefix("OK ")?.parse::<u16>().ok());
     // Finalizing does not require the permission for RAFT.STATUS.
-    let members = status::ask(call.address, &call.login, call.patience).unwrap_or_default();
+    let members = call.members().unwrap_or_default();
     let newest = members.iter().filter_map(|member| Some(member.node.as_ref()?.newest_version)).max();
     match version.zip(newest) {
         Some((version, newest)) if version < newest => Err(Failure::Failed(format!(

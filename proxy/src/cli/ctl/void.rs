@@ -1,28 +1,28 @@
 //! `raft-proxy ctl void`: skips a logged command that no member can apply.
 
-use clap::{Arg, ArgAction, Command};
+use clap::Command;
 use raft::handle::VoidTarget;
 use serde_json::{Value, json};
 
 use super::call::{Call, plain};
 use crate::cli::failure::Failure;
+use crate::cli::flags::{operand, switch};
 
 pub(super) fn command() -> Command {
     Command::new("void")
         .about("Save a command that has parked the members, and skip it on all of them")
         .arg(
-            Arg::new("position")
-                .value_name("INDEX[:NUMBER]")
-                .required(true)
-                .value_parser(|text: &str| text.parse::<VoidTarget>().map(|_| text.to_owned()))
-                .help("The command, as `ctl health` names it; INDEX:all for every command of the entry"),
+            operand(
+                "position",
+                "INDEX[:NUMBER]",
+                "The command, as `ctl health` names it; INDEX:all for every command of the entry",
+            )
+            .value_parser(|text: &str| text.parse::<VoidTarget>().map(|_| text.to_owned())),
         )
-        .arg(
-            Arg::new("force")
-                .long("force")
-                .action(ArgAction::SetTrue)
-                .help("Proceed without the absent members; one that has applied the command is rebuilt"),
-        )
+        .arg(switch(
+            "force",
+            "Proceed without the absent members; one that has applied the command is rebuilt",
+        ))
 }
 
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {

@@ -1,20 +1,17 @@
 //! The demo's storage servers: one beside each node, with its files in the node's directory.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::net::TcpStream;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use adapter::ServerProgram;
 use clap::{Arg, ArgMatches, value_parser};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::{AccessFlags, Pid, access};
+use nix::unistd::{AccessFlags, access};
 
-use super::process::{ending, last_lines};
+use super::process::Process;
 use crate::cli::failure::Failure;
 use crate::cli::private;
 
@@ -82,9 +79,7 @@ pub(super) struct Server {
     pub(super) port: u16,
     /// The command line that restarts it.
     pub(super) command: String,
-    log: PathBuf,
-    child: Child,
-    ended: bool,
+    pub(super) process: Process,
 }
 
 impl Server {
@@ -95,20 +90,12 @@ impl Server {
         private::make_directory(&dir)?;
         let args = (program.prepare)(&dir, port).map_err(Failure::because(dir.display()))?;
         let command = format!("{} {}", path.display(), args.join(OsStr::new(" ")).display());
-        let log = dir.join(format!("{name}.log"));
-        let output = fs::OpenOptions::new().create(true).append(true).open(&log);
-        let output = output.map_err(Failure::because(log.display()))?;
-        let errors = output.try_clone().map_err(Failure::because(log.display()))?;
-        let child = std::process::Command::new(path)
-            .args(args)
-            .current_dir(&dir)
-            .stdin(Stdio::null())
-            .stdout(output)
-            .stderr(errors)
-            .process_group(0)
-            .spawn()
-            .map_err(Failure::because(format!("cannot start {}", path.display())))?;
-        Ok(Self { title: program.title, port, command, log, child, ended: false })
+        let process = Process::start(
+            Command::new(path).args(args).current_dir(&dir).stdin(Stdio::null()),
+            &path.display().to_string(),
+            dir.join(format!("{name}.log")),
+        )?;
+        Ok(Self { title: program.title, port, command, process })
     }
 
     /// Waits until the server listens, or `stop` is set.
@@ -118,8 +105,8 @@ impl Server {
             if TcpStream::connect(("127.0.0.1", self.port)).is_ok() || stop.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            if let Some(status) = self.poll_exit()? {
-                break ending(status);
+            if let Some(ending) = self.process.poll_exit()? {
+                break ending;
             }
             if Instant::now() >= deadline {
                 break format!("does not listen after {}", conf::value::write_duration(STARTUP_TIMEOUT));
@@ -127,40 +114,14 @@ impl Server {
             std::thread::sleep(Duration::from_millis(20));
         };
         let (title, port, command) = (self.title, self.port, &self.command);
-        let log = last_lines(&self.log);
+        let log = self.process.last_lines();
         Err(Failure::Failed(format!("the {title} of port {port} ({command}) {what}\n{log}")))
-    }
-
-    /// Returns the exit status if the process has exited since the last call.
-    pub(super) fn poll_exit(&mut self) -> Result<Option<ExitStatus>, Failure> {
-        if self.ended {
-            return Ok(None);
-        }
-        let status = self.child.try_wait().map_err(Failure::because("cannot check a server's process"))?;
-        self.ended = status.is_some();
-        Ok(status)
-    }
-
-    pub(super) fn pid(&self) -> u32 {
-        self.child.id()
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        if self.ended {
-            return;
-        }
-        if let Ok(pid) = i32::try_from(self.child.id()) {
-            // This fails harmlessly if the process has just exited.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
-        }
-        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
-        while Instant::now() < deadline && matches!(self.child.try_wait(), Ok(None)) {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        // Both fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.terminate();
+        self.process.reap(Instant::now() + SHUTDOWN_TIMEOUT);
     }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use adapter::aof::Manifest;
 use indicatif::ProgressBar;
 
+use super::super::backup;
 use super::super::failure::Failure;
 use super::unpack::Packed;
 
@@ -142,10 +143,6 @@ fn is_manifest(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "manifest")
 }
 
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths =
         fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
@@ -196,7 +193,7 @@ fn check_whole(path: &Path) -> Result<(), Failure> {
         let why = "an incremental AOF holds only the changes since its base file; pass the directory with the manifest";
         return Err(refused(path, why));
     }
-    let directory = directory_of(path);
+    let directory = backup::directory(path);
     for manifest in entries(directory).unwrap_or_default().iter().filter(|path| is_manifest(path)) {
         let (own, others): (Vec<_>, Vec<_>) =
             listed(manifest).unwrap_or_default().into_iter().partition(|path| path.file_name() == Some(name));

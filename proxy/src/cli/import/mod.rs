@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use adapter::rdb::SkippedKey;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command, value_parser};
 use indicatif::HumanBytes;
 use serde_json::json;
 
@@ -29,55 +29,31 @@ use self::survey::Survey;
 use self::target::Target;
 use super::client::Login;
 use super::failure::Failure;
-use super::flags::{json, login};
+use super::flags::{json, login, operand, option, switch, timeout};
 
 pub(super) fn command() -> Command {
     Command::new("import")
         .about("Load an RDB file or an AOF of Redis or Valkey into an empty cluster")
         .arg(
-            Arg::new("file")
-                .value_name("FILE")
-                .required(true)
-                .num_args(1..)
-                .value_parser(value_parser!(PathBuf))
-                .help("For each shard: an RDB file, AOF, AOF directory, tar archive, - or s3:// URL"),
+            operand(
+                "file",
+                "FILE",
+                "For each shard: an RDB file, AOF, AOF directory, tar archive, - or s3:// URL",
+            )
+            .num_args(1..)
+            .value_parser(value_parser!(PathBuf)),
         )
         .arg(super::address::arg("to").required_unless_present("dry-run"))
-        .arg(
-            Arg::new("dry-run")
-                .long("dry-run")
-                .action(ArgAction::SetTrue)
-                .help("Check FILE, and the cluster if --to is given, but change nothing"),
-        )
-        .arg(
-            Arg::new("timeout")
-                .long("timeout")
-                .value_name("SECONDS")
-                .default_value("60")
-                .value_parser(value_parser!(u64).range(1..=86_400))
-                .help("How long to retry while the cluster is unavailable"),
-        )
+        .arg(switch("dry-run", "Check FILE, and the cluster if --to is given, but change nothing"))
+        .arg(timeout("How long to retry while the cluster is unavailable"))
         .args(super::selection::args())
         .arg(
-            Arg::new("max-expansion")
-                .long("max-expansion")
-                .value_name("RATIO")
+            option("max-expansion", "RATIO", "Refuse compressed input that expands further, beyond 256 MiB")
                 .default_value("200")
-                .value_parser(value_parser!(u64).range(1..))
-                .help("Refuse compressed input that expands further, beyond 256 MiB"),
+                .value_parser(value_parser!(u64).range(1..)),
         )
-        .arg(
-            Arg::new("try-newer-rdb")
-                .long("try-newer-rdb")
-                .action(ArgAction::SetTrue)
-                .help("Read a newer RDB version, and stop at the first unknown type"),
-        )
-        .arg(
-            Arg::new("overwrite")
-                .long("overwrite")
-                .action(ArgAction::SetTrue)
-                .help("Replace the keys of an RDB file in a cluster that is in use"),
-        )
+        .arg(switch("try-newer-rdb", "Read a newer RDB version, and stop at the first unknown type"))
+        .arg(switch("overwrite", "Replace the keys of an RDB file in a cluster that is in use"))
         .args(login())
         .arg(json())
 }

@@ -36,10 +36,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command};
 
+use super::exposed;
 use super::failure::Failure;
-use super::{exposed, flags};
+use super::flags::{file, login, option, switch};
 use crate::resp::client::Login;
 use last_check::LastCheck;
 use server::Server;
@@ -50,13 +51,6 @@ const STILL_FOLLOWING: &str = "If the cluster still follows the source, run this
                                REPLICAOF NO ONE to give up.";
 
 pub(super) fn command() -> Command {
-    let option = |name: &'static str, value: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(value).help(help)
-    };
-    let switch = |name: &'static str, help: &'static str| {
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
-    let file = |name, help| option(name, "FILE", help).value_parser(value_parser!(PathBuf));
     let address =
         |text: &str| conf::value::host_port(text).map_err(|expected| format!("expected {expected}"));
     let duration = |text: &str| {
@@ -111,7 +105,7 @@ pub(super) fn command() -> Command {
             file("source-key", "Its private key").requires("source-cert"),
         ])
         .args(super::selection::args())
-        .args(flags::login())
+        .args(login())
 }
 
 /// The sources and the target of a migration.
