@@ -93,7 +93,6 @@ fn last_byte(path: &Path, length: u64) -> Option<u8> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -84,7 +84,6 @@ impl Repeats {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
     use crate::audit::event::{Event, LogPosition, Outcome};

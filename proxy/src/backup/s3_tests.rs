@@ -1,6 +1,4 @@
 //! Transfers to and from a faulty S3 on loopback.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::{Arc, mpsc};

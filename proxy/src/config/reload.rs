@@ -315,7 +315,6 @@ fn keep_owner(file: &File, before: &Metadata) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 

@@ -32,7 +32,6 @@ fn key(secret: &str) -> Option<LessSafeKey> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

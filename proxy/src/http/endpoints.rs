@@ -26,142 +26,53 @@ struct Endpoint {
     about: &'static str,
 }
 
+const fn endpoint(method: &'static str, path: &'static str, about: &'static str) -> Endpoint {
+    Endpoint { path, method, arguments: &[], command: &[], about }
+}
+
+impl Endpoint {
+    const fn taking(self, arguments: &'static [&'static str]) -> Self {
+        Self { arguments, ..self }
+    }
+
+    const fn needing(self, command: &'static [&'static str]) -> Self {
+        Self { command, ..self }
+    }
+}
+
 const ENDPOINTS: &[Endpoint] = &[
-    Endpoint { path: "/", method: "GET", arguments: &[], command: &[], about: "the list of endpoints" },
-    Endpoint {
-        path: "/livez",
-        method: "GET",
-        arguments: &["verbose"],
-        command: &[],
-        about: "200 while the process is alive",
-    },
-    Endpoint {
-        path: "/readyz",
-        method: "GET",
-        arguments: &["verbose", "timeout", "exclude"],
-        command: &[],
-        about: "200 if this node can serve clients now",
-    },
-    Endpoint {
-        path: "/cluster/status",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "the status of this node and its cluster",
-    },
-    Endpoint {
-        path: "/cluster/members",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "the members, with the status that each reports",
-    },
-    Endpoint {
-        path: "/cluster/members",
-        method: "POST",
-        arguments: &[],
-        command: &["RAFT.NODE", "ADD"],
-        about: "adds a node, or replaces another with it",
-    },
-    Endpoint {
-        path: "/cluster/members",
-        method: "DELETE",
-        arguments: &["id", "force"],
-        command: &["RAFT.NODE", "REMOVE"],
-        about: "removes a member",
-    },
-    Endpoint {
-        path: "/cluster/voters",
-        method: "POST",
-        arguments: &[],
-        command: &["RAFT.NODE", "PROMOTE"],
-        about: "promotes a learner",
-    },
-    Endpoint {
-        path: "/cluster/voters",
-        method: "DELETE",
-        arguments: &["id", "force"],
-        command: &["RAFT.NODE", "DEMOTE"],
-        about: "demotes a voter",
-    },
-    Endpoint {
-        path: "/cluster/leader",
-        method: "PUT",
-        arguments: &[],
-        command: &["RAFT.TRANSFER_LEADER"],
-        about: "transfers leadership",
-    },
-    Endpoint {
-        path: "/cluster/events",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "the elections, alarms and membership changes that this node has observed",
-    },
-    Endpoint {
-        path: "/cluster/health",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "all links between the members, and the resulting health",
-    },
-    Endpoint {
-        path: "/cluster/divergence",
-        method: "GET",
-        arguments: &[],
-        command: &["KEYS"],
-        about: "the keys in which the replicas differ",
-    },
-    Endpoint {
-        path: "/metrics",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "metrics in Prometheus's text format",
-    },
-    Endpoint {
-        path: "/metrics/history",
-        method: "GET",
-        arguments: &["name", "from", "to", "step"],
-        command: &[],
-        about: "earlier values of one metric on this node",
-    },
-    Endpoint {
-        path: "/config",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "every option; secrets are hidden",
-    },
-    Endpoint {
-        path: "/log-level",
-        method: "GET",
-        arguments: &[],
-        command: &[],
-        about: "the log levels, by target",
-    },
-    Endpoint {
-        path: "/log-level",
-        method: "PUT",
-        arguments: &[],
-        command: &["CONFIG", "SET"],
-        about: "changes the log levels",
-    },
-    Endpoint { path: "/ui", method: "GET", arguments: &[], command: &[], about: "the web console" },
-    Endpoint {
-        path: "/ui/state",
-        method: "GET",
-        arguments: &["slow_log"],
-        command: &[],
-        about: "what the console shows to the request's user",
-    },
-    Endpoint {
-        path: console::commands::PATH,
-        method: "POST",
-        arguments: &[],
-        command: &[],
-        about: "runs the console's commands, each with its own permissions",
-    },
+    endpoint("GET", "/", "the list of endpoints"),
+    endpoint("GET", "/livez", "200 while the process is alive").taking(&["verbose"]),
+    endpoint("GET", "/readyz", "200 if this node can serve clients now")
+        .taking(&["verbose", "timeout", "exclude"]),
+    endpoint("GET", "/cluster/status", "the status of this node and its cluster"),
+    endpoint("GET", "/cluster/members", "the members, with the status that each reports"),
+    endpoint("POST", "/cluster/members", "adds a node, or replaces another with it")
+        .needing(&["RAFT.NODE", "ADD"]),
+    endpoint("DELETE", "/cluster/members", "removes a member")
+        .taking(&["id", "force"])
+        .needing(&["RAFT.NODE", "REMOVE"]),
+    endpoint("POST", "/cluster/voters", "promotes a learner").needing(&["RAFT.NODE", "PROMOTE"]),
+    endpoint("DELETE", "/cluster/voters", "demotes a voter")
+        .taking(&["id", "force"])
+        .needing(&["RAFT.NODE", "DEMOTE"]),
+    endpoint("PUT", "/cluster/leader", "transfers leadership").needing(&["RAFT.TRANSFER_LEADER"]),
+    endpoint(
+        "GET",
+        "/cluster/events",
+        "the elections, alarms and membership changes that this node has observed",
+    ),
+    endpoint("GET", "/cluster/health", "all links between the members, and the resulting health"),
+    endpoint("GET", "/cluster/divergence", "the keys in which the replicas differ").needing(&["KEYS"]),
+    endpoint("GET", "/metrics", "metrics in Prometheus's text format"),
+    endpoint("GET", "/metrics/history", "earlier values of one metric on this node")
+        .taking(&["name", "from", "to", "step"]),
+    endpoint("GET", "/config", "every option; secrets are hidden"),
+    endpoint("GET", "/log-level", "the log levels, by target"),
+    endpoint("PUT", "/log-level", "changes the log levels").needing(&["CONFIG", "SET"]),
+    endpoint("GET", "/ui", "the web console"),
+    endpoint("GET", "/ui/state", "what the console shows to the request's user").taking(&["slow_log"]),
+    endpoint("POST", console::commands::PATH, "runs the console's commands, each with its own permissions"),
 ];
 
 /// Handles a request, turning any failure into an error response.

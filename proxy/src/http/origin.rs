@@ -84,7 +84,6 @@ fn is_known(config: &ClusterConfig, host: &str) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
 

@@ -36,7 +36,6 @@ fn group_memory(cgroup: &str, mounts: &Path) -> Option<u64> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -93,7 +93,6 @@ pub(crate) fn keep_sizes(config: &mut ClusterConfig, in_force: &ClusterConfig) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use conf::options::by_name;
 

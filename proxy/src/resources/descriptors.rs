@@ -115,7 +115,6 @@ impl Descriptors {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use conf::StorageKind;
 

@@ -66,7 +66,6 @@ fn wanted() -> Expected {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use tracing::Level;
 

@@ -199,7 +199,6 @@ fn one_line(line: &[u8], has_colour: impl FnOnce() -> bool) -> Cow<'_, [u8]> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

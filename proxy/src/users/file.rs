@@ -71,7 +71,6 @@ fn user_of(line: &[u8]) -> Result<Option<User>, Stop> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

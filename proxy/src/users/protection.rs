@@ -40,7 +40,6 @@ pub(crate) fn is_of_this_machine(peer: SocketAddr, local: SocketAddr) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -173,15 +173,10 @@ async fn a_shutdown_lets_the_pipeline_that_runs_finish_and_closes_idle_connectio
     let server = TestServer::start().await;
     let (mut busy, mut idle) = (server.client().await, server.client().await);
     idle.ask("PING\r\n", "+PONG\r\n").await;
-    let service = std::sync::Arc::clone(&server.service);
-    service.gate.forget_permits(usize::MAX >> 3);
-    busy.send("SET a 1\r\nGET a\r\n").await;
-    while service.proposals.load(Ordering::Relaxed) == 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    server.hold_proposal(&mut busy, "SET a 1\r\nGET a\r\n").await;
     server.stop();
     idle.expect_closed().await;
-    service.gate.add_permits(1);
+    server.service.gate.add_permits(1);
     busy.expect("+OK\r\n$1\r\n1\r\n").await;
     busy.expect_closed().await;
     assert!(server.stopped().await);
@@ -190,12 +185,8 @@ async fn a_shutdown_lets_the_pipeline_that_runs_finish_and_closes_idle_connectio
 #[tokio::test]
 async fn shutdown_times_out_on_a_stuck_command() {
     let server = TestServer::start().await;
-    server.service.gate.forget_permits(usize::MAX >> 3);
     let mut stuck = server.client().await;
-    stuck.send("SET a 1\r\n").await;
-    while server.service.proposals.load(Ordering::Relaxed) == 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    server.hold_proposal(&mut stuck, "SET a 1\r\n").await;
     server.stop();
     assert!(!server.stopped().await);
 }

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::support::{Client, TestServer};
@@ -124,12 +123,8 @@ async fn client_list_shows_the_command_that_runs_and_not_the_one_before() {
     let server = TestServer::start().await;
     let mut busy = server.client().await;
     busy.ask("CLIENT ID\r\n", ":1\r\n").await;
-    server.service.gate.forget_permits(usize::MAX >> 3);
     let value = "v".repeat(5000);
-    busy.send(format!("SET a {value}\r\n")).await;
-    while server.service.proposals.load(Ordering::Relaxed) == 0 {
-        tokio::task::yield_now().await;
-    }
+    server.hold_proposal(&mut busy, format!("SET a {value}\r\n")).await;
     let list = server.client().await.say("CLIENT LIST ID 1\r\n").await;
     assert!(list.contains(" cmd=set "), "{list}");
     let argv_mem = format!(" argv-mem={} ", "SETa".len() + value.len());

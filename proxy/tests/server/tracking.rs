@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
 use adapter::clock::unix_ms;
 use adapter::{Batch, CommandBuffer, Position, Run};
 
@@ -30,12 +27,7 @@ async fn written_elsewhere(server: &TestServer, value: &str) {
 
 /// Sends `request`, and applies another client's write while the request's proposal is held back.
 async fn overtaken(server: &TestServer, client: &mut Client, request: &str) {
-    let proposals = server.service.proposals.load(Ordering::Relaxed);
-    server.service.gate.forget_permits(usize::MAX >> 3);
-    client.send(request).await;
-    while server.service.proposals.load(Ordering::Relaxed) == proposals {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    server.hold_proposal(client, request).await;
     written_elsewhere(server, "new").await;
     server.service.gate.add_permits(1000);
 }

@@ -23,28 +23,24 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where a client's command goes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Route {
     Cluster,
     /// The storage of this node has the data.
     Source(NodeId),
     /// The members are being asked.
+    #[default]
     Unknown,
     /// Nowhere, for this reason.
     Blocked(String),
 }
 
+#[derive(Default)]
 pub(crate) struct Gate {
     /// A command has been routed to the cluster, and later ones need not ask.
     is_open: AtomicBool,
     /// The route while the cluster is empty and not reserved.
     surveyed: Mutex<Route>,
-}
-
-impl Default for Gate {
-    fn default() -> Self {
-        Self { is_open: AtomicBool::new(false), surveyed: Mutex::new(Route::Unknown) }
-    }
 }
 
 impl Gate {

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use conf::ClusterConfig;
 use raft::backup::{Backups, StartedBackup, TakeError};
 use raft::boxed::Boxed;
-use raft::handle::{AdminService, BackupService, Change, ChangeError, DataService, Lead, Service};
+use raft::handle::{AdminService, BackupService, DataService, Service};
 use raft::health::HealthView;
 use raft::proxies::{Proxies, Unanswered};
 use raft::read_view::{DigestError, ReadViews};
@@ -147,16 +147,8 @@ impl DataService for TestService {
         &self.proxies
     }
 
-    fn others(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
     fn ask(&self, _: NodeId, _: Bytes, _: Duration) -> Boxed<'_, Result<Bytes, Unanswered>> {
         Box::pin(std::future::ready(Err(Unanswered::NotSent)))
-    }
-
-    fn lead(&self) -> Lead {
-        Lead::Here
     }
 }
 
@@ -179,32 +171,6 @@ impl AdminService for TestService {
 
     fn health_view(&self) -> HealthView {
         HealthView::default()
-    }
-
-    fn publish_metrics(&self) {}
-
-    fn glance(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        self.members()
-    }
-
-    fn change_membership(&self, _: Change) -> Boxed<'_, Result<u64, ChangeError>> {
-        Box::pin(async { Err(ChangeError::StandAlone) })
-    }
-
-    fn transfer_leadership(&self, _: Option<u64>) -> Boxed<'_, Result<u64, ChangeError>> {
-        Box::pin(async { Err(ChangeError::StandAlone) })
-    }
-
-    fn init_cluster(&self, _: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
-        Box::pin(async { Err(ChangeError::StandAlone) })
-    }
-
-    fn join_cluster(&self, _: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
-        Box::pin(async { Err(ChangeError::StandAlone) })
-    }
-
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        Box::pin(async { Err(ChangeError::StandAlone) })
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {
@@ -270,6 +236,16 @@ impl TestServer {
     /// A new connection.
     pub(crate) async fn client(&self) -> Client {
         Client(TcpStream::connect(self.address).await.unwrap())
+    }
+
+    /// Closes the gate, sends a request, and returns when its proposal waits there.
+    pub(crate) async fn hold_proposal(&self, client: &mut Client, request: impl AsRef<[u8]>) {
+        let proposals = self.service.proposals.load(Ordering::Relaxed);
+        self.service.gate.forget_permits(Semaphore::MAX_PERMITS);
+        client.send(request).await;
+        while self.service.proposals.load(Ordering::Relaxed) == proposals {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 
     /// Asks the server to stop.
