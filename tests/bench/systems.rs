@@ -3,18 +3,19 @@
 use std::fs;
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conf::{Tls, TlsMode};
 use tempfile::TempDir;
+use tests::ask::retry;
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::kiwi::Kiwi;
 use tests::ports;
-use tests::process::{cpu_seconds, sleeps};
+use tests::process::{Process, cpu_seconds, sleeps};
 use tests::stock::{Flavor, Stock};
 use tls::Port;
 
@@ -65,7 +66,7 @@ impl Usage {
 #[derive(Default)]
 pub(crate) struct Systems {
     systems: Vec<System>,
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     clusters: Vec<Cluster>,
     kiwis: Vec<Kiwi>,
     stocks: Vec<Stock>,
@@ -160,9 +161,7 @@ fn plain() -> Arc<Port> {
 
 /// Starts a cluster and returns it with the leader's index.
 fn lead(mut cluster: Cluster) -> (Cluster, usize) {
-    cluster.launch_all();
-    // Scripts are unavailable until the cluster version has been raised.
-    cluster.wait_for_newest_version();
+    cluster.form();
     let leader = cluster.leader();
     (cluster, leader)
 }
@@ -342,17 +341,15 @@ impl Systems {
         let ports: Vec<(u16, u16)> = (0..3).map(|_| (ports::free(), ports::free())).collect();
         let members: Vec<String> =
             ports.iter().enumerate().map(|(i, (_, peer))| format!("n{i}=http://127.0.0.1:{peer}")).collect();
-        let commands: Vec<Command> = ports
-            .iter()
-            .enumerate()
-            .map(|(i, ports)| etcd(i, *ports, &members.join(","), dir.path()))
-            .collect();
+        let start = |(i, ports): (usize, &(u16, u16))| {
+            Process::start(&mut etcd(i, *ports, &members.join(","), dir.path()), &dir.path().join("log"))
+                .unwrap()
+        };
         // Start all members before waiting for any, because none responds on its own.
-        let children: Vec<Child> = commands.into_iter().map(|mut command| command.spawn().unwrap()).collect();
-        let pids = children.iter().map(Child::id).collect();
-        self.processes.extend(children);
+        self.processes.extend(ports.iter().enumerate().map(start));
+        let pids = self.processes.iter().map(Process::id).collect();
         for (client, _) in &ports {
-            wait_until_open(*client);
+            retry("etcd", || TcpStream::connect(("127.0.0.1", *client)));
         }
         std::thread::sleep(Duration::from_secs(3));
         let (name, beside) = ("etcd ×3".to_owned(), LEADER.to_owned());
@@ -364,35 +361,10 @@ impl Systems {
 fn etcd(index: usize, (client, peer): (u16, u16), members: &str, dir: &Path) -> Command {
     let mut command = Command::new("etcd");
     let (client, peer) = (format!("http://127.0.0.1:{client}"), format!("http://127.0.0.1:{peer}"));
-    command.args([
-        "--name",
-        &format!("n{index}"),
-        "--initial-cluster",
-        members,
-        "--initial-cluster-state",
-        "new",
-    ]);
+    command.args(["--name", &format!("n{index}")]);
+    command.args(["--initial-cluster", members, "--initial-cluster-state", "new"]);
     command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
     command.arg("--data-dir").arg(dir.join(format!("n{index}")));
-    command.stdout(Stdio::null()).stderr(Stdio::null());
     command
-}
-
-fn wait_until_open(port: u16) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while TcpStream::connect(("127.0.0.1", port)).is_err() {
-        assert!(Instant::now() < deadline, "nothing listens on port {port}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
-impl Drop for Systems {
-    fn drop(&mut self) {
-        for child in &mut self.processes {
-            // Both calls fail only if the process has already exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
 }

@@ -1,5 +1,6 @@
 //! Helpers for sending one-line commands and polling for conditions.
 
+use std::fmt::Debug;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -10,14 +11,7 @@ use crate::cluster::WAIT_TIMEOUT;
 /// Connects to a loopback port, retrying until the server responds.
 pub fn connect(port: u16) -> Connection {
     let client = redis::Client::open(format!("redis://127.0.0.1:{port}/")).unwrap();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        match client.get_connection() {
-            Ok(connection) => return connection,
-            Err(error) => assert!(Instant::now() < deadline, "{error}"),
-        }
-        sleep(Duration::from_millis(20));
-    }
+    retry("a connection", || client.get_connection())
 }
 
 /// Builds a command from space-separated arguments.
@@ -42,10 +36,37 @@ pub fn text_of(error: &RedisError) -> String {
 }
 
 /// Polls until the condition holds. Panics on timeout.
-pub fn wait_for(what: &str, mut is: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !is() {
-        assert!(Instant::now() < deadline, "in vain waited for: {what}");
+#[track_caller]
+pub fn wait_for(what: &str, is: impl FnMut() -> bool) {
+    wait_within(WAIT_TIMEOUT, what, is);
+}
+
+/// Like [`wait_for`], with another timeout.
+#[track_caller]
+pub fn wait_within(timeout: Duration, what: &str, mut is: impl FnMut() -> bool) {
+    retry_within(timeout, what, || is().then_some(()).ok_or("timed out"));
+}
+
+/// Polls until there is a value. Panics on timeout.
+#[track_caller]
+pub fn wait_for_some<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
+    retry(what, || find().ok_or("timed out"))
+}
+
+/// Repeats an attempt until it succeeds. On timeout, panics with its last error.
+#[track_caller]
+pub fn retry<T, E: Debug>(what: &str, attempt: impl FnMut() -> Result<T, E>) -> T {
+    retry_within(WAIT_TIMEOUT, what, attempt)
+}
+
+#[track_caller]
+fn retry_within<T, E: Debug>(timeout: Duration, what: &str, mut attempt: impl FnMut() -> Result<T, E>) -> T {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(error) => assert!(Instant::now() < deadline, "waiting for {what}: {error:?}"),
+        }
         sleep(Duration::from_millis(20));
     }
 }

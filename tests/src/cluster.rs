@@ -16,6 +16,7 @@ pub use self::node::Node;
 use crate::ask::wait_for;
 use crate::engine::Engine;
 use crate::kiwi::Kiwi;
+use crate::netns::Network;
 use crate::ports;
 
 /// The secret of the tests' clusters.
@@ -73,19 +74,31 @@ impl Cluster {
 
     /// Starts a node on each engine, with the given settings (`raft.keep_entries`, `10`), and waits for a leader.
     pub fn start_with(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
-        let mut cluster = Self::prepare(engines, settings);
-        cluster.form();
-        cluster
+        Self::prepare(engines, settings).formed()
     }
 
-    /// Starts a new cluster and waits until every node knows every client address. Until then the leader is committing
-    /// membership changes of its own, and replies that name members are incomplete.
-    fn form(&mut self) {
+    /// Starts a new cluster, and waits until every node knows every client address and has the newest version. Until
+    /// then the leader is committing changes of its own, and replies that name members are incomplete.
+    pub fn form(&mut self) {
         self.launch_all();
         let is_complete = |members: Vec<MemberStatus>| members.iter().all(|member| !member.resp.is_empty());
         let knows_all = |index| self.members(index).is_some_and(is_complete);
         wait_for("the members' addresses", || (0..self.nodes.len()).all(knows_all));
         self.wait_for_newest_version();
+    }
+
+    /// Like [`Self::form`], at the end of a builder chain.
+    pub fn formed(mut self) -> Self {
+        self.form();
+        self
+    }
+
+    /// Puts each node into its own namespace of a network.
+    pub fn in_network(mut self, network: &Network) -> Self {
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            (node.host, node.namespace) = (network.host(index), Some(network.name(index)));
+        }
+        self
     }
 
     /// Gives every node the example configuration that is shipped, with the tests' addresses and this password.
@@ -99,9 +112,7 @@ impl Cluster {
 
     /// Starts nodes with the shipped configuration and no password, and waits for a leader.
     pub fn start_shipped(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
-        let mut cluster = Self::prepare(engines, settings).with_shipped_config("");
-        cluster.form();
-        cluster
+        Self::prepare(engines, settings).with_shipped_config("").formed()
     }
 
     /// Divides the long timers of every node. See `adapter::failpoint`.
@@ -155,6 +166,16 @@ impl Cluster {
     /// The directory that all nodes are in.
     pub fn dir(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// A node's data directory.
+    pub fn data_dir(&self, index: usize) -> PathBuf {
+        self.nodes[index].data_dir()
+    }
+
+    /// A node's address for clients.
+    pub fn address(&self, index: usize) -> String {
+        format!("{}:{}", self.nodes[index].host, self.nodes[index].port)
     }
 
     /// The ports for clients.

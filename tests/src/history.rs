@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use redis::{Connection, RedisError, RedisResult};
 
 use crate::broken::promise;
+use crate::cluster::Cluster;
 
 /// Keys that the writers share.
 const KEYS: u64 = 5;
@@ -73,7 +74,9 @@ impl Writers {
     /// Stops the writers and returns their history.
     pub fn finish(self) -> History {
         self.stop.store(true, Ordering::Relaxed);
-        History(self.threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect())
+        let history = History(self.threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect());
+        println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
+        history
     }
 }
 
@@ -161,6 +164,11 @@ impl History {
             self.check_list(key, connection);
             self.check_counter(key, connection);
         }
+    }
+
+    /// Checks the history against every running node.
+    pub fn check_all(&self, cluster: &Cluster) {
+        cluster.running().into_iter().for_each(|index| self.check(&mut cluster.connect(index)));
     }
 
     fn check_list(&self, key: u64, connection: &mut Connection) {

@@ -155,8 +155,7 @@ impl Kiwi {
 
     /// Opens a redis-rs connection.
     pub fn connect(&self) -> redis::Connection {
-        let client = redis::Client::open(format!("redis://127.0.0.1:{}/", self.port)).unwrap();
-        client.get_connection().unwrap()
+        redis::Client::open(("127.0.0.1", self.port)).unwrap().get_connection().unwrap()
     }
 
     /// One of the stand-in's counters: the calls of a command, or its `:work`. None for a real Kiwi.

@@ -15,6 +15,7 @@ use rand::{Rng, SeedableRng};
 use redis::{Connection, Value};
 
 use crate::broken::promise;
+use crate::cluster::Cluster;
 use crate::history::{Outcome, connect, outcome_of};
 
 /// What the keys of a page hold.
@@ -389,6 +390,11 @@ impl Ledger {
                 )
             });
         }
+    }
+
+    /// Checks every running node.
+    pub fn check_all(&self, cluster: &Cluster) {
+        cluster.running().into_iter().for_each(|index| self.check(&mut cluster.connect(index)));
     }
 
     /// How many pages there are.

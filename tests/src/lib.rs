@@ -5,10 +5,12 @@
 //! | [`ask`] | one-line commands and polling |
 //! | [`cluster`] | a cluster of `raft-proxy` processes that can be killed, paused and restarted |
 //! | [`certificates`] | certificate files and TLS clients |
+//! | [`cli`] | the commands of `raft-proxy` and their output |
 //! | [`clock_shim`] | per-process wall clocks that a test can shift |
 //! | [`contents`] | everything that a server holds, for comparison with another |
 //! | [`differential`] | differential testing: a real Redis, random calls, comparison |
 //! | [`engine`] | the storage engines that tests run on |
+//! | [`env`](mod@env) | the environment variables that configure tests |
 //! | [`harness`] | histories of clients under faults, and their checkers |
 //! | [`history`] | writers that record outcomes, and a check against the final data |
 //! | [`http`] | a minimal HTTP client |
@@ -30,6 +32,7 @@
 pub mod ask;
 pub mod broken;
 pub mod certificates;
+pub mod cli;
 pub mod clock_shim;
 pub mod cluster;
 pub mod consistency_workload;
@@ -38,6 +41,7 @@ pub mod differential;
 pub mod disk_fault;
 pub mod disk_use;
 pub mod engine;
+pub mod env;
 pub mod filler;
 pub mod harness;
 pub mod history;

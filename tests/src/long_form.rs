@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 /// The time for one of a module's `parts`. Zero in the short form.
 pub fn share(parts: u32) -> Duration {
-    let seconds = std::env::var("PROVE_SECONDS").map_or(0, |text| text.parse().expect("a number of seconds"));
-    Duration::from_secs(seconds) / parts
+    Duration::from_secs(crate::env::number("PROVE_SECONDS", 0)) / parts
 }
 
 /// Runs a round once, and then again until `duration` has passed.

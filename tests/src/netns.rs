@@ -5,6 +5,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::process::run;
+
 /// The datagrams per reachability probe. This must exceed any unrelated traffic to closed ports.
 const PROBES: u64 = 20;
 /// How long to wait for probe datagrams.
@@ -178,18 +180,9 @@ fn letter(number: u32) -> char {
 }
 
 fn ip(arguments: &str) -> Result<String, String> {
-    run("ip", arguments)
+    run("ip", &Vec::from_iter(arguments.split(' ')))
 }
 
 fn tc(arguments: &str) -> Result<String, String> {
-    run("tc", arguments)
-}
-
-fn run(program: &str, arguments: &str) -> Result<String, String> {
-    let output = Command::new(program).args(arguments.split(' ')).output();
-    let output = output.map_err(|error| format!("{program}: {error}"))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    Err(format!("{program} {arguments}: {}", String::from_utf8_lossy(&output.stderr).trim()))
+    run("tc", &Vec::from_iter(arguments.split(' ')))
 }

@@ -16,6 +16,7 @@ use nix::unistd::Pid;
 pub use self::inspect::{compaction_bytes, cpu_seconds, file_bytes, hangs, memory, sleeps, waits_for_disk};
 
 /// A child process, killed on drop.
+#[derive(Debug)]
 pub struct Process {
     child: Child,
 }
@@ -64,11 +65,7 @@ impl Process {
     }
 
     /// Like [`wait_for_end`].
-    pub(crate) fn wait_for_end(
-        mut self,
-        timeout: Duration,
-        diagnostics: impl FnOnce() -> String,
-    ) -> ExitStatus {
+    pub fn wait_for_end(mut self, timeout: Duration, diagnostics: impl FnOnce() -> String) -> ExitStatus {
         wait_for_end(&mut self.child, timeout, diagnostics)
     }
 
@@ -136,6 +133,14 @@ fn kill_and_reap(child: &mut Child) -> Result<(), ExitStatus> {
 /// A process that receives SIGTERM on drop, so that it can stop its own children.
 #[derive(Debug)]
 pub struct Parent(pub Child);
+
+impl Parent {
+    /// Sends SIGINT and asserts that the process exits with 0.
+    pub fn interrupt(mut self) {
+        send(&self.0, Signal::SIGINT).unwrap();
+        assert!(self.0.wait().unwrap().success());
+    }
+}
 
 impl Drop for Parent {
     fn drop(&mut self) {

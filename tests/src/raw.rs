@@ -103,6 +103,26 @@ impl<S: Read + Write> Client<S> {
         format!("{:?}", self.call(&args))
     }
 
+    /// Sends a command that must succeed.
+    #[track_caller]
+    pub fn call_ok(&mut self, args: &[&[u8]]) -> Frame {
+        let reply = self.call(args);
+        assert!(!matches!(reply, Frame::Error(_)), "{}: {reply:?}", args[0].escape_ascii());
+        reply
+    }
+
+    /// Sends space-separated commands in one write, and waits for their replies.
+    pub fn pipeline(&mut self, lines: &[impl AsRef<str>]) -> Vec<Frame> {
+        let request = |line: &str| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        self.stream.write_all(&Vec::from_iter(lines.iter().flat_map(|line| request(line.as_ref())))).unwrap();
+        lines.iter().map(|_| self.receive()).collect()
+    }
+
+    /// The value of an `INFO` field.
+    pub fn info(&mut self, name: &str) -> String {
+        self.call(&[b"INFO", b"everything"]).field(name).unwrap_or_else(|| panic!("INFO has no {name}"))
+    }
+
     /// Runs each command and asserts its reply.
     pub fn check(&mut self, expected: &[(&str, &str)]) {
         for (line, reply) in expected {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use crate::ask::retry;
 use crate::cluster::{Node, WAIT_TIMEOUT};
 use crate::engine::Engine;
 use crate::raw;
@@ -79,17 +80,15 @@ impl Solo {
 
     /// Waits until the node accepts a write.
     pub fn wait(&mut self) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         let ready = |port: u16| -> redis::RedisResult<()> {
             let client = redis::Client::open(format!("redis://127.0.0.1:{port}/"))?;
             let mut connection = client.get_connection_with_timeout(Duration::from_secs(1))?;
             redis::cmd("SET").arg("ready").arg("1").query(&mut connection)
         };
-        while ready(self.port).is_err() {
-            let ended = self.node.process.as_mut().unwrap().ended();
-            assert!(ended.is_none() && Instant::now() < deadline, "{ended:?}\n{}", self.log());
-            sleep(Duration::from_millis(20));
-        }
+        retry("the node to accept a write", || {
+            assert_eq!(self.node.process.as_mut().unwrap().ended(), None, "the node has exited");
+            ready(self.port)
+        });
     }
 
     /// Waits for the process to exit.
@@ -148,9 +147,7 @@ impl Solo {
 
     /// The value of an INFO field.
     pub fn info(&self, name: &str) -> String {
-        let info = self.client().ask("INFO everything");
-        let found = info.split("\\r\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        found.unwrap_or_else(|| panic!("INFO has no {name}: {info}")).to_owned()
+        self.client().info(name)
     }
 }
 

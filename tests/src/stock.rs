@@ -1,14 +1,14 @@
 //! Unmodified Redis and Valkey servers on loopback. `make servers` installs them.
 
-use std::fs::File;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::ask::wait_for;
 use crate::ports;
+use crate::process::Process;
 use crate::raw::Client;
 
 /// A product and its major version.
@@ -44,7 +44,7 @@ pub struct Stock {
     pub flavor: Flavor,
     /// Its port.
     pub port: u16,
-    process: Child,
+    process: Process,
     dir: TempDir,
 }
 
@@ -62,24 +62,22 @@ impl Stock {
     /// Like [`Self::start_in`], with another build of the server.
     pub fn start_program(program: &Path, flavor: Flavor, dir: TempDir, options: &[&str]) -> Self {
         let port = ports::free();
-        let log = File::create(dir.path().join("server.log")).unwrap();
         let is_redis_6 = Command::new(program)
             .arg("--version")
             .output()
             .is_ok_and(|version| version.stdout.starts_with(b"Redis server v=6."));
-        let process = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""])
             .args(["--repl-diskless-sync-delay", "0"])
             .args(if is_redis_6 { &[][..] } else { &["--enable-debug-command", "local"] })
             .args(options)
-            .current_dir(dir.path())
-            .stderr(log.try_clone().unwrap())
-            .stdout(log)
-            .spawn()
+            .current_dir(dir.path());
+        let process = Process::start(&mut command, &dir.path().join("server.log"))
             .unwrap_or_else(|error| panic!("cannot start {flavor:?} (run `make servers`): {error}"));
         let mut server = Self { flavor, port, process, dir };
         wait_for("the server to load its data", || {
-            assert!(server.process.try_wait().unwrap().is_none(), "{flavor:?} exited: {}", server.log());
+            assert!(server.process.ended().is_none(), "{flavor:?} exited: {}", server.log());
             server.log().contains("Ready to accept connections")
                 && TcpStream::connect(("127.0.0.1", port)).is_ok()
         });
@@ -104,13 +102,5 @@ impl Stock {
     /// Everything that it has logged.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(self.dir().join("server.log")).unwrap()).into_owned()
-    }
-}
-
-impl Drop for Stock {
-    fn drop(&mut self) {
-        // A test may have shut it down.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

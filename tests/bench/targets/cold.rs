@@ -56,8 +56,7 @@ fn start_nodes(plan: &Plan, count: usize, more: &[(&str, &str)]) -> (Cluster, Ve
         cluster.nodes.iter_mut().for_each(|node| node.set(name, value));
     }
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     fill(cluster.nodes[cluster.leader()].port);
     cluster.settle();
     settle(&pids(&cluster));

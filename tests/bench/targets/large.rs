@@ -37,7 +37,7 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
     let (cluster, _) =
         systems::nodes(1, &[&[("node.cache_memory", &*budget_setting)], &plan.settings()[..]].concat());
 
-    let dir = cluster.nodes[0].dir.join("data");
+    let dir = cluster.data_dir(0);
     let (finished, is_finished) = mpsc::channel::<()>();
     let ((disk, log), (normal, during)) = scope(|scope| {
         let watcher = scope.spawn(move || {

@@ -18,8 +18,7 @@ impl Cluster {
         for node in &mut cluster.nodes {
             node.link = Some(Link::with_latency(node.raft_port, round_trip));
         }
-        cluster.form();
-        cluster
+        cluster.formed()
     }
 
     /// The link to a node of [`Self::start_linked`].

@@ -89,6 +89,11 @@ impl Node {
         self.settings.push((name.to_owned(), value.to_owned()));
     }
 
+    /// The address at which its peers reach it.
+    pub fn raft_address(&self) -> String {
+        format!("{}:{}", self.host, self.link.as_ref().map_or(self.raft_port, |link| link.port))
+    }
+
     /// The value of a node-specific setting.
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         self.settings.iter().find(|(other, _)| other == name).map(|(_, value)| &**value)

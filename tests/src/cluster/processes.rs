@@ -1,12 +1,13 @@
 //! Starts, signals and stops the nodes of a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::sys::signal::Signal;
 
 use super::{Cluster, SECRET};
 use crate::ask::wait_for;
+use crate::cli;
 
 impl Cluster {
     /// Builds the command that runs a node.
@@ -17,10 +18,7 @@ impl Cluster {
             .iter()
             .filter(|_| node.founder)
             .filter(|node| node.founder)
-            .map(|node| {
-                let port = node.link.as_ref().map_or(node.raft_port, |link| link.port);
-                format!("{}={}:{port}", node.configured_id.unwrap_or(node.id), node.host)
-            })
+            .map(|node| format!("{}={}", node.configured_id.unwrap_or(node.id), node.raft_address()))
             .collect();
         node.command(|serve| {
             serve
@@ -32,10 +30,31 @@ impl Cluster {
         })
     }
 
+    /// Builds a command such as `restore`, with the settings of a node.
+    pub fn offline_command(&self, index: usize, verb: &str) -> Command {
+        let serve = self.command(index);
+        let mut command = Command::new(serve.get_program());
+        command.arg(verb).env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
+        command.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
+        command
+    }
+
+    /// Takes a backup from a node. Returns the report.
+    pub fn backup(&self, index: usize, file: &Path) -> serde_json::Value {
+        cli::json(cli::run(&["backup", "--json", "--from", &self.address(index), file.to_str().unwrap()]))
+    }
+
     /// Starts a node's process, for the first time or again.
     pub fn launch(&mut self, index: usize) {
         let command = self.command(index);
         self.nodes[index].launch(command);
+    }
+
+    /// Starts a node that pauses at a failpoint, in this run only. Does not wait for that.
+    pub fn launch_with_failpoint(&mut self, index: usize, step: &str) {
+        self.nodes[index].stop_at = Some(step.to_owned());
+        self.launch(index);
+        self.nodes[index].stop_at = None;
     }
 
     /// Starts all nodes and their Kiwis without waiting for a leader.
@@ -80,11 +99,33 @@ impl Cluster {
         self.nodes[index].process.is_some()
     }
 
+    /// The nodes that [run](Self::runs).
+    pub fn running(&self) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|index| self.runs(*index)).collect()
+    }
+
     /// `kill -9`.
     pub fn kill(&mut self, index: usize) {
         if let Err(status) = self.nodes[index].kill().expect("the node runs") {
             panic!("node {} exited unexpectedly: {status}", index + 1);
         }
+    }
+
+    /// Kills every running node.
+    pub fn kill_all(&mut self) {
+        self.running().into_iter().for_each(|index| self.kill(index));
+    }
+
+    /// Kills a node and starts it again.
+    pub fn crash_and_restart(&mut self, index: usize) {
+        self.kill(index);
+        self.launch(index);
+    }
+
+    /// Stops a node and starts it again.
+    pub fn restart(&mut self, index: usize) {
+        self.stop(index);
+        self.launch(index);
     }
 
     /// Kills a node, unless it has exited with this reason in its log.

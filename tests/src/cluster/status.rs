@@ -8,22 +8,31 @@ use adapter::Health;
 use raft::status::{MemberStatus, NodeStatus, Role};
 
 use super::{Cluster, Node, WAIT_TIMEOUT};
-use crate::ask::{ask, wait_for};
+use crate::ask::{ask, retry, wait_for};
 use crate::broken::promise;
+use crate::http;
+use crate::raw::Client;
 
 impl Cluster {
     /// A connection to a node, retried until it answers.
     pub fn connect(&self, index: usize) -> redis::Connection {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            match try_connect(&self.nodes[index]) {
-                Ok(connection) => return connection,
-                Err(error) => {
-                    assert!(Instant::now() < deadline, "node {}: {error}\n{}", index + 1, self.log(index));
-                    sleep(Duration::from_millis(20));
-                }
-            }
-        }
+        retry(&format!("node {}", index + 1), || try_connect(&self.nodes[index]))
+    }
+
+    /// A raw connection to a node that already listens.
+    pub fn client(&self, index: usize) -> Client {
+        Client::connect(self.nodes[index].port)
+    }
+
+    /// Sends a command that must succeed.
+    #[track_caller]
+    pub fn run(&self, index: usize, line: &str) {
+        assert_eq!(ask(&mut self.connect(index), line), Ok(()), "{line:.200} on node {}", index + 1);
+    }
+
+    /// The value of a string.
+    pub fn get(&self, index: usize, key: &str) -> Option<String> {
+        redis::cmd("GET").arg(key).query(&mut self.connect(index)).unwrap()
     }
 
     /// A node's `RAFT.STATUS` reply.
@@ -41,21 +50,23 @@ impl Cluster {
 
     /// Waits until all running nodes agree on a running leader. Returns its index.
     pub fn leader(&self) -> usize {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let statuses: Vec<NodeStatus> =
-                (0..self.nodes.len()).filter(|i| self.runs(*i)).filter_map(|i| self.status(i)).collect();
+        let running = self.running();
+        let id = retry("a leader", || {
+            let statuses: Vec<NodeStatus> = running.iter().filter_map(|index| self.status(*index)).collect();
             let leader = statuses.iter().find(|status| status.role == Role::Leader).map(|status| status.id);
-            let running = (0..self.nodes.len()).filter(|i| self.runs(*i)).count();
-            if let Some(id) = leader
-                && statuses.len() == running
-                && statuses.iter().all(|status| status.leader == Some(id))
-            {
-                return self.nodes.iter().position(|node| node.id == id).unwrap_or(id as usize - 1);
-            }
-            assert!(Instant::now() < deadline, "no leader\n{statuses:#?}\n{}", self.log(0));
-            sleep(Duration::from_millis(20));
-        }
+            let all_agree =
+                statuses.len() == running.len() && statuses.iter().all(|status| status.leader == leader);
+            leader.filter(|_| all_agree).ok_or(statuses)
+        });
+        self.nodes.iter().position(|node| node.id == id).unwrap_or(id as usize - 1)
+    }
+
+    /// Makes a node the leader. A transfer is refused during a membership change, and while the target lags.
+    pub fn elect(&self, index: usize) {
+        let transfer = format!("RAFT.TRANSFER_LEADER {}", self.nodes[index].id);
+        wait_for(&transfer, || {
+            ask::<()>(&mut self.connect(self.leader()), &transfer).is_ok() && self.leader() == index
+        });
     }
 
     /// Transfers leadership if this node has it. Returns the leader.
@@ -77,39 +88,50 @@ impl Cluster {
 
     /// Waits until a node's storage health detail contains `text`.
     pub fn wait_for_storage(&self, index: usize, text: &str) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let detail = self.status(index).map(|status| status.storage.detail);
-            if detail.as_ref().is_some_and(|detail| detail.contains(text)) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{detail:?}\n{}", self.log(index));
-            sleep(Duration::from_millis(50));
-        }
+        self.wait_for_status(index, text, |status| status.storage.detail.contains(text));
+    }
+
+    /// Waits until a node's status satisfies a condition.
+    #[track_caller]
+    pub fn wait_for_status(&self, index: usize, what: &str, is: impl Fn(&NodeStatus) -> bool) {
+        retry(what, || match self.status(index) {
+            Some(status) if is(&status) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    }
+
+    /// Waits until a node's log contains `text`.
+    #[track_caller]
+    pub fn wait_for_log(&self, index: usize, text: &str) {
+        wait_for(text, || self.log(index).contains(text));
+    }
+
+    /// Waits until a node's readiness probe passes.
+    pub fn wait_until_ready(&self, index: usize) {
+        let is_ready = || http::try_get(self.http(index), "/readyz").is_ok_and(|ready| ready.status == 200);
+        wait_for("readiness", is_ready);
     }
 
     /// Waits until all running nodes have applied the same index, and checks that their content is equal.
     pub fn assert_equal_digests(&self) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let digests: Vec<(u64, String)> =
-                (0..self.nodes.len()).filter(|i| self.runs(*i)).map(|i| self.digest(i)).collect();
-            let (index, digest) = &digests[0];
-            if digests.iter().all(|(other, _)| other == index) {
-                promise(digests.iter().all(|(_, other)| other == digest), || {
-                    format!("replicas differ: {digests:?}")
-                });
-                return;
-            }
-            assert!(Instant::now() < deadline, "replicas do not meet: {digests:?}");
-            sleep(Duration::from_millis(50));
-        }
+        let digests = retry("the replicas to meet", || {
+            let digests = Vec::from_iter(self.running().into_iter().map(|index| self.digest(index)));
+            if digests.iter().all(|(index, _)| *index == digests[0].0) { Ok(digests) } else { Err(digests) }
+        });
+        promise(digests.iter().all(|digest| *digest == digests[0]), || {
+            format!("replicas differ: {digests:?}")
+        });
+    }
+
+    /// Like [`Self::assert_equal_digests`], once the nodes have [settled](Self::settle).
+    pub fn assert_equal_when_settled(&self) {
+        self.settle();
+        self.assert_equal_digests();
     }
 
     /// One series of a node's metrics, named without `raft_proxy_`.
     pub fn metric(&self, index: usize, name: &str) -> f64 {
-        let (scrape, prefix) =
-            (crate::http::get(self.http(index), "/metrics").body, format!("raft_proxy_{name} "));
+        let (scrape, prefix) = (http::get(self.http(index), "/metrics").body, format!("raft_proxy_{name} "));
         let value = scrape.lines().find_map(|line| line.strip_prefix(&prefix));
         value.unwrap_or_else(|| panic!("there is no metric {name}")).parse().unwrap()
     }
@@ -124,9 +146,10 @@ impl Cluster {
     /// Waits until every running node has reached the highest applied index and has flushed any pending changes to its
     /// Kiwi.
     pub fn settle(&self) {
-        let running = || (0..self.nodes.len()).filter(|index| self.runs(*index));
-        let applied = running().filter_map(|index| Some(self.status(index)?.applied)).max().unwrap_or(0);
-        for index in running() {
+        let running = self.running();
+        let applied =
+            running.iter().filter_map(|index| Some(self.status(*index)?.applied)).max().unwrap_or(0);
+        for index in running {
             let has_arrived = |storage: &Health| {
                 let is_there = storage.ok && storage.detail.contains("; 0 changes");
                 is_there || !self.nodes[index].engine.is_kiwi()
@@ -156,7 +179,8 @@ impl Cluster {
         }
     }
 
-    fn digest(&self, index: usize) -> (u64, String) {
+    /// A node's applied index, and the digest of its content there.
+    pub fn digest(&self, index: usize) -> (u64, String) {
         redis::cmd("RAFT.DIGEST").query(&mut self.connect(index)).unwrap()
     }
 }

@@ -30,6 +30,16 @@ pub fn call(args: &[&[u8]]) -> Call {
     args.iter().map(|arg| arg.to_vec()).collect()
 }
 
+/// Builds a call from space-separated arguments.
+pub fn split(line: &str) -> Call {
+    line.split(' ').map(Vec::from).collect()
+}
+
+/// The time of the wall clock, in Unix milliseconds.
+pub fn now_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
+}
+
 /// Formats a call for display, in syntax that `redis-cli` accepts.
 pub fn show(call: &[Vec<u8>]) -> String {
     call.iter().map(|arg| format!("\"{}\"", arg.escape_ascii())).collect::<Vec<_>>().join(" ")

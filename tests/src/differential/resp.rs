@@ -80,6 +80,16 @@ impl Frame {
         }
     }
 
+    /// The text of a string.
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(self.bytes().unwrap_or_else(|| panic!("not text: {self:?}"))).into_owned()
+    }
+
+    /// The value of a field in a reply to `INFO`.
+    pub fn field(&self, name: &str) -> Option<String> {
+        self.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::to_owned)
+    }
+
     /// The integer.
     pub fn integer(&self) -> Option<i64> {
         match self {

@@ -2,25 +2,26 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
 use adapter::command::{self, Flags};
 use raft_proxy::resp::reply::Protocol;
 use tempfile::TempDir;
 
 use super::resp::{Frame, decode};
-use super::{Call, call};
+use super::{Call, call, split};
+use crate::ask::retry;
 use crate::ports;
+use crate::process::Process;
 use crate::raw;
 
-/// How long the server may take to start, or to answer.
+/// How long the server may take to answer.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A `redis-server` without persistence that listens on a Unix socket in a temporary directory. Killed on drop.
 pub struct RedisServer {
-    process: Child,
+    _process: Process,
     dir: TempDir,
     port: u16,
 }
@@ -53,18 +54,11 @@ impl RedisServer {
     /// Starts a server with additional command-line options.
     pub fn start_with(options: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let process = Command::new("redis-server")
-            .args(["--port", "0", "--save", "", "--appendonly", "no"])
-            .args(options)
-            .arg("--unixsocket")
-            .arg(dir.path().join("socket"))
-            .arg("--dir")
-            .arg(dir.path())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("redis-server is to be installed: `make deps` does it");
-        Self { process, dir, port: 0 }
+        let mut command = Command::new("redis-server");
+        command.args(["--port", "0", "--save", "", "--appendonly", "no"]).args(options);
+        command.arg("--unixsocket").arg(dir.path().join("socket")).arg("--dir").arg(dir.path());
+        let process = Process::start(&mut command, &dir.path().join("log")).expect("`make deps` installs it");
+        Self { _process: process, dir, port: 0 }
     }
 
     /// Whether the server is at least Redis 7.2, the version whose behavior this project follows.
@@ -77,28 +71,11 @@ impl RedisServer {
 
     /// Connects, retrying until the server listens.
     pub fn connect(&self, protocol: Protocol) -> Connection {
-        let started = Instant::now();
-        let stream = loop {
-            match UnixStream::connect(self.dir.path().join("socket")) {
-                Ok(stream) => break stream,
-                Err(error) if started.elapsed() > SERVER_TIMEOUT => {
-                    panic!("redis-server does not listen: {error}")
-                }
-                Err(_) => sleep(Duration::from_millis(10)),
-            }
-        };
+        let stream = retry("redis-server to listen", || UnixStream::connect(self.dir.path().join("socket")));
         stream.set_read_timeout(Some(SERVER_TIMEOUT)).unwrap();
         let mut connection = Connection { stream, protocol, received: Vec::new() };
         connection.call(&call(&[b"HELLO", protocol.number().to_string().as_bytes()]));
         connection
-    }
-}
-
-impl Drop for RedisServer {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -116,11 +93,11 @@ pub fn make_payloads(redis: &mut Connection) -> Vec<Vec<u8>> {
         "XGROUP CREATECONSUMER groups g1 c2",
         "XADD groups 1-1 a 2 b 3",
     ] {
-        redis.call(&call.split(' ').map(|word| word.as_bytes().to_vec()).collect());
+        redis.call(&split(call));
     }
     let mut payloads = vec![b"damaged".to_vec()];
     for line in script.lines() {
-        let words: Call = line.split(' ').map(|word| word.as_bytes().to_vec()).collect();
+        let words = split(line);
         redis.call(&words);
         let payload = redis.call(&call(&[b"DUMP", &words[1]]));
         payloads.push(payload.bytes().unwrap().to_vec());

@@ -102,7 +102,7 @@ fn play(cluster: &Cluster, redis: &RedisServer, script: &str, protocol: Protocol
     let ports = cluster.ports();
     let mut control = redis.connect(Protocol::Resp2);
     control.call(&call(&[b"FLUSHALL"]));
-    let () = ask(&mut cluster.connect(0), "FLUSHALL").unwrap();
+    cluster.run(0, "FLUSHALL");
     let mut theirs: Vec<Connection> = (0..4).map(|_| redis.connect(protocol)).collect();
     let mut ours: Vec<Client> =
         (0..4).map(|client| Client::connect(ports[if spread { client % 3 } else { 1 }])).collect();
@@ -131,28 +131,16 @@ fn play(cluster: &Cluster, redis: &RedisServer, script: &str, protocol: Protocol
                 assert_eq!(got, expected, "{context}: client {number}");
             }
         }
-        let waiting = blocked_at_redis(&mut control);
+        let waiting = control.call(&call(&[b"INFO", b"clients"])).field("blocked_clients").unwrap();
+        let waiting: u64 = waiting.parse().unwrap();
         wait_for(&context, || (0..3).map(|node| blocked(&mut cluster.connect(node))).sum::<u64>() == waiting);
     }
     drop((theirs, ours));
     wait_for("the clients to be gone", || (0..3).all(|node| blocked(&mut cluster.connect(node)) == 0));
 }
 
-fn blocked_at_redis(control: &mut Connection) -> u64 {
-    blocked_of(
-        &format!("{:?}", control.call(&call(&[b"INFO", b"clients"])))
-            .replace("\\r", "\r")
-            .replace("\\n", "\n"),
-    )
-}
-
 fn blocked(connection: &mut redis::Connection) -> u64 {
-    blocked_of(&ask::<String>(connection, "INFO clients").unwrap())
-}
-
-fn blocked_of(info: &str) -> u64 {
-    let line = info.lines().find_map(|line| line.strip_prefix("blocked_clients:"));
-    line.unwrap_or_else(|| panic!("no blocked_clients: {info}")).trim().parse().unwrap()
+    ask::<redis::InfoDict>(connection, "INFO clients").unwrap().get("blocked_clients").unwrap()
 }
 
 #[test]
@@ -160,9 +148,8 @@ fn chain_of_blocked_clients_is_served_before_any_later_command() {
     let solo = Solo::start(&[]);
     let [mut one, mut other, mut last, mut pushes, mut looks] = [(); 5].map(|()| solo.client());
     pushes.check(&[("XGROUP CREATE s g $ MKSTREAM", "+OK"), ("XGROUP CREATE s h $", "+OK")]);
-    let wait_for_waiting = |looks: &mut Client, count| {
-        wait_for("them to wait", || blocked_of(&looks.ask("INFO clients").replace("\\r\\n", "\n")) == count);
-    };
+    let wait_for_waiting =
+        |looks: &mut Client, count| looks.await_info("clients", &format!("blocked_clients:{count}"));
     for round in 0..20 {
         one.send(&[b"BLMOVE", b"a", b"b", b"RIGHT", b"LEFT", b"0"]);
         other.send(&[b"BLMOVE", b"b", b"c", b"LEFT", b"RIGHT", b"0"]);

@@ -7,7 +7,6 @@ use tests::ask::wait_for;
 use tests::cluster::{Cluster, binary};
 use tests::engine::Engine;
 use tests::http;
-use tests::raw::Client;
 
 const BUSY: &str = "busy applying a long command";
 
@@ -15,13 +14,11 @@ const BUSY: &str = "busy applying a long command";
 #[ignore = "make test-all: slow"]
 fn reads_probes_status_and_health_name_a_long_command() {
     let settings = [("limits.script_instructions", "1000000000"), ("raft.request_timeout", "1s")];
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http();
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    let cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http().formed();
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    let mut readers = [leader, follower].map(|node| Client::connect(cluster.nodes[node].port));
-    let mut caller = Client::connect(cluster.nodes[leader].port);
+    let mut readers = [leader, follower].map(|node| cluster.client(node));
+    let mut caller = cluster.client(leader);
     // The script runs for tens of seconds; the test does not wait for it.
     caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
     wait_for("one node to report that all are busy", || {
@@ -34,7 +31,7 @@ fn reads_probes_status_and_health_name_a_long_command() {
     }
     let ready = http::get(cluster.http(leader), "/readyz").body;
     assert!(ready.contains(&format!("[-]linearizable_read failed: TIMEOUT this node is {BUSY}")), "{ready}");
-    let address = format!("127.0.0.1:{}", cluster.nodes[follower].port);
+    let address = cluster.address(follower);
     for (command, is_success) in [("status", true), ("health", false)] {
         let output = Command::new(binary()).args(["ctl", "--addr", &address, command]).output().unwrap();
         let table = String::from_utf8_lossy(&output.stdout);

@@ -103,14 +103,10 @@ fn describe(client: &mut Client) -> Described {
     all
 }
 
-fn text(frame: &Frame) -> String {
-    String::from_utf8(frame.bytes().unwrap().to_vec()).unwrap()
-}
-
 /// Adds an entry of `COMMAND`, and those of its subcommands.
 fn add_entry(all: &mut Described, entry: &Frame) {
     let parts = entry.items();
-    let fields = all.entry(text(parts[0])).or_default();
+    let fields = all.entry(parts[0].text()).or_default();
     for (name, part) in [("arity", 1), ("flags", 2), ("categories", 6), ("tips", 7), ("key specs", 8)] {
         fields.insert(name.to_owned(), shown(parts[part]));
     }
@@ -121,10 +117,10 @@ fn add_entry(all: &mut Described, entry: &Frame) {
 /// Adds the documents of `COMMAND DOCS`, and those of subcommands.
 fn add_docs(all: &mut Described, docs: &Frame) {
     for pair in docs.items().chunks(2) {
-        let name = text(pair[0]);
+        let name = pair[0].text();
         let mut tokens = Vec::new();
         for field in pair[1].items().chunks(2) {
-            match text(field[0]).as_str() {
+            match field[0].text().as_str() {
                 "subcommands" => add_docs(all, field[1]),
                 other => {
                     if other == "arguments" {
@@ -142,8 +138,8 @@ fn add_docs(all: &mut Described, docs: &Frame) {
 fn add_tokens(tokens: &mut Vec<String>, arguments: &Frame) {
     for argument in arguments.items() {
         for field in argument.items().chunks(2) {
-            match text(field[0]).as_str() {
-                "token" => tokens.push(text(field[1])),
+            match field[0].text().as_str() {
+                "token" => tokens.push(field[1].text()),
                 "arguments" => add_tokens(tokens, field[1]),
                 _ => {}
             }
@@ -156,7 +152,7 @@ fn shown(frame: &Frame) -> String {
     match frame {
         Frame::Map(pairs) => {
             let pairs: BTreeSet<_> =
-                pairs.iter().map(|(name, value)| format!("{}: {}", text(name), shown(value))).collect();
+                pairs.iter().map(|(name, value)| format!("{}: {}", name.text(), shown(value))).collect();
             format!("{pairs:?}")
         }
         Frame::Set(items) => format!("{:?}", items.iter().map(shown).collect::<BTreeSet<_>>()),
@@ -269,7 +265,7 @@ fn commands_are_listed_with_their_subcommands_and_by_filters() {
     let mut list = |filter: &str| -> BTreeSet<String> {
         let line = format!("COMMAND LIST{filter}");
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        client.call(&args).items().into_iter().map(text).collect()
+        client.call(&args).items().into_iter().map(Frame::text).collect()
     };
     let all = list("");
     assert!(all.contains("get") && all.contains("config|get") && !all.contains("raft.expire"));

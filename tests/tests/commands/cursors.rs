@@ -3,7 +3,6 @@
 use tests::cluster::Cluster;
 use tests::differential::resp::Frame;
 use tests::engine;
-use tests::raw::Client;
 
 const FILL: &str = "for n = 1, 600 do redis.call('SET', 'k' .. n, 1) redis.call('HSET', 'h', 'k' .. n, 1) \
     redis.call('SADD', 's', 'k' .. n) redis.call('ZADD', 'z', 1, 'k' .. n) end";
@@ -12,7 +11,7 @@ const FILL: &str = "for n = 1, 600 do redis.call('SET', 'k' .. n, 1) redis.call(
 fn a_cursor_survives_a_conversion_to_a_number_and_back() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine]);
-        let mut client = Client::connect(cluster.nodes[0].port);
+        let mut client = cluster.client(0);
         client.call(&[b"EVAL", FILL.as_bytes(), b"0"]);
         for (scan, items) in
             [("'SCAN'", 600), ("'HSCAN', 'h'", 1200), ("'SSCAN', 's'", 600), ("'ZSCAN', 'z'", 1200)]

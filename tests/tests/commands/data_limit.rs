@@ -139,8 +139,7 @@ fn write_rejected_by_one_node_is_applied_on_none() {
     cluster.nodes[other].set("limits.max_data_bytes", "1");
     cluster.launch_all();
     let leader = cluster.leader_other_than(other);
-    let (mut full, mut free) =
-        (Client::connect(cluster.nodes[other].port), Client::connect(cluster.nodes[leader].port));
+    let (mut full, mut free) = (cluster.client(other), cluster.client(leader));
     full.check(&[("SET a 1", OOM)]);
     free.check(&[("SET a 2", "+OK")]);
     let script: [&[u8]; 3] = [b"EVAL", b"return redis.pcall('SET', 'a', '3')['err'] or 'done'", b"0"];

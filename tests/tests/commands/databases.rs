@@ -186,7 +186,7 @@ fn spread(engine: Engine) {
     let settings = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[engine; 3], &settings);
     let fill = |cluster: &Cluster, node: usize, database: u8, from: usize| {
-        let mut client = raw::Client::connect(cluster.nodes[node].port);
+        let mut client = cluster.client(node);
         assert_eq!(client.ask(&format!("SELECT {database}")), "+OK");
         for number in from..from + 200 {
             assert_eq!(client.ask(&format!("SET key:{number} {database}:{number}")), "+OK");
@@ -200,7 +200,7 @@ fn spread(engine: Engine) {
     let away = (cluster.leader() + 1) % 3;
     cluster.stop(away);
     let there = cluster.leader();
-    let mut client = raw::Client::connect(cluster.nodes[there].port);
+    let mut client = cluster.client(there);
     client.check(&[("SWAPDB 0 3", "+OK"), ("MOVE key:1 7", ":1"), ("SELECT 12", "+OK")]);
     for round in 1..4 {
         fill(&cluster, there, 12, round * 200);
@@ -219,7 +219,7 @@ fn spread(engine: Engine) {
     let check = |cluster: &Cluster| {
         for node in 0..3 {
             wait_for("what expires is gone", || keyspace(cluster, node) == expected);
-            let mut client = raw::Client::connect(cluster.nodes[node].port);
+            let mut client = cluster.client(node);
             client.check(&[
                 ("GET key:2", r#""3:2""#),
                 ("SELECT 3", "+OK"),
@@ -234,11 +234,9 @@ fn spread(engine: Engine) {
     check(&cluster);
     cluster.assert_equal_digests();
     for node in 0..3 {
-        cluster.kill(node);
-        cluster.launch(node);
+        cluster.crash_and_restart(node);
         cluster.leader();
     }
     check(&cluster);
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

@@ -160,8 +160,7 @@ fn come_back(engines: &[Engine], by_snapshot: bool) {
         for index in [away, leader] {
             check(&mut cluster.connect(index), &left);
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     }
 }
 

@@ -7,7 +7,6 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use adapter::Reply;
 use adapter::command::{self, Flags, Group, Handler, Spec};
@@ -22,7 +21,7 @@ use tests::differential::grammar::{self, RULES};
 use tests::differential::resp::{Frame, frame_of};
 use tests::differential::server::{Connection, RedisServer, make_payloads};
 use tests::differential::storage::{self, Storage};
-use tests::differential::{Call, call, show};
+use tests::differential::{Call, call, now_ms, show};
 
 /// The default number of cases.
 const CASES: u32 = 1000;
@@ -31,10 +30,6 @@ const CALLS: usize = 80;
 
 /// A planned call: the index of its grammar rule, and its random seed.
 type Plan = (usize, u64);
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
 
 /// A real Redis and the storages, all with the same content.
 struct Bench {
@@ -298,7 +293,7 @@ fn protocol() -> impl Strategy<Value = Protocol> {
 }
 
 fn cases() -> u32 {
-    std::env::var("DIFFERENTIAL_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(CASES)
+    tests::env::number("DIFFERENTIAL_CASES", CASES)
 }
 
 /// The commands that need a rule: the data commands of Redis 7.0. Scripts are compared in `scripts.rs` and Pub/Sub in
@@ -353,7 +348,7 @@ fn replies_and_data_match_redis() {
 #[ignore = "manual: prints an example of every difference"]
 fn a_survey_of_differences() {
     let mut bench = Bench::new();
-    let mut rng = SmallRng::seed_from_u64(std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap()));
+    let mut rng = SmallRng::seed_from_u64(tests::env::number("SEED", 1));
     let known = |rule: &usize| command::lookup(grammar::name(RULES[*rule]).as_bytes()).is_some();
     let (mut filling, mut other) = (filling_rules(), other_rules());
     filling.retain(known);

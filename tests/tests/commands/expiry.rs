@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use tests::cluster::Cluster;
 use tests::differential::storage::{self, Storage};
 use tests::differential::{Call, call};
-use tests::engine::{self, Engine};
+use tests::engine;
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// When a case begins, Unix milliseconds. All commands of all cases share one log, whose time never goes back.
@@ -218,20 +218,18 @@ fn keys_are_gone_at_their_deadline_and_removed_by_the_log_alone() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_follower_hides_a_due_key_at_once_although_the_log_removes_it_elsewhere() {
-    engine::on_each(read_due_keys_at_a_follower);
-}
-
-fn read_due_keys_at_a_follower(engine: Engine) {
-    let cluster = Cluster::start_linked(&[engine; 3], &[]);
-    let leader = cluster.leader();
-    let mut at_leader = cluster.connect(leader);
-    let follower = (leader + 1) % 3;
-    let mut at_follower = cluster.connect(follower);
-    cluster.link(follower).delay(Duration::from_millis(10));
-    let seen: Vec<_> = (0..50).map(|_| read_when_due(&mut at_leader, &mut at_follower)).collect();
-    // A brief stall of the machine delays the follower's view of the log's clock.
-    let hidden = seen.iter().filter(|seen| **seen == (None, false, -2)).count();
-    assert!(hidden >= 45, "{hidden} of 50: {seen:?}");
+    engine::on_each(|engine| {
+        let cluster = Cluster::start_linked(&[engine; 3], &[]);
+        let leader = cluster.leader();
+        let mut at_leader = cluster.connect(leader);
+        let follower = (leader + 1) % 3;
+        let mut at_follower = cluster.connect(follower);
+        cluster.link(follower).delay(Duration::from_millis(10));
+        let seen: Vec<_> = (0..50).map(|_| read_when_due(&mut at_leader, &mut at_follower)).collect();
+        // A brief stall of the machine delays the follower's view of the log's clock.
+        let hidden = seen.iter().filter(|seen| **seen == (None, false, -2)).count();
+        assert!(hidden >= 45, "{hidden} of 50: {seen:?}");
+    });
 }
 
 /// Sets a key at one node, and reads it at another right after its deadline: its value, EXISTS, PTTL.

@@ -5,15 +5,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tests::ask::{ask, connect, wait_for, words};
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::cluster::Cluster;
 use tests::differential::{Call, show, storage};
-use tests::engine::{self, ALL_ON_KIWI, Engine};
+use tests::engine::{self, ALL_ON_KIWI};
 
 /// When the log of the random calls begins, Unix milliseconds.
 const START: u64 = 1_700_000_000_000;
@@ -117,46 +117,40 @@ fn write(port: u16, number: u64, stop: &AtomicBool, done: &AtomicU64) {
 #[test]
 #[ignore = "make test-all: load"]
 fn replicas_are_equal_while_fields_expire_under_load_and_through_a_failover() {
-    engine::on_each(expire_through_a_failover);
-}
-
-fn expire_through_a_failover(engine: Engine) {
-    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let ports = cluster.ports();
-    let writers: Vec<_> = (0..6)
-        .map(|number| {
-            let (stop, done, port) = (Arc::clone(&stop), Arc::clone(&done), ports[number as usize % 3]);
-            thread::spawn(move || write(port, number, &stop, &done))
-        })
-        .collect();
-    let wait = |more| {
-        let (begun, target) = (Instant::now(), done.load(Ordering::Relaxed) + more);
-        while done.load(Ordering::Relaxed) < target {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "writes are answered");
-            thread::sleep(Duration::from_millis(5));
-        }
-    };
-    wait(300);
-    let leader = cluster.leader();
-    cluster.kill(leader);
-    wait(300);
-    cluster.launch(leader);
-    wait(100);
-    stop.store(true, Ordering::Relaxed);
-    writers.into_iter().for_each(|writer| writer.join().unwrap());
-
-    // Only fields without a TTL remain, on every node.
-    for index in 0..3 {
-        let mut connection = cluster.connect(index);
-        wait_for("fields to expire", || {
-            let keys: Vec<String> = ask(&mut connection, "KEYS *").unwrap();
-            keys.iter().all(|key| {
-                let fields: Vec<String> = ask(&mut connection, &format!("HKEYS {key}")).unwrap();
-                fields.iter().all(|field| field.starts_with("stays"))
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let ports = cluster.ports();
+        let writers: Vec<_> = (0..6)
+            .map(|number| {
+                let (stop, done, port) = (Arc::clone(&stop), Arc::clone(&done), ports[number as usize % 3]);
+                thread::spawn(move || write(port, number, &stop, &done))
             })
-        });
-    }
-    cluster.settle();
-    cluster.assert_equal_digests();
+            .collect();
+        let wait = |more| {
+            let target = done.load(Ordering::Relaxed) + more;
+            wait_for("writes", || done.load(Ordering::Relaxed) >= target);
+        };
+        wait(300);
+        let leader = cluster.leader();
+        cluster.kill(leader);
+        wait(300);
+        cluster.launch(leader);
+        wait(100);
+        stop.store(true, Ordering::Relaxed);
+        writers.into_iter().for_each(|writer| writer.join().unwrap());
+
+        // Only fields without a TTL remain, on every node.
+        for index in 0..3 {
+            let mut connection = cluster.connect(index);
+            wait_for("fields to expire", || {
+                let keys: Vec<String> = ask(&mut connection, "KEYS *").unwrap();
+                keys.iter().all(|key| {
+                    let fields: Vec<String> = ask(&mut connection, &format!("HKEYS {key}")).unwrap();
+                    fields.iter().all(|field| field.starts_with("stays"))
+                })
+            });
+        }
+        cluster.assert_equal_when_settled();
+    });
 }

@@ -1,6 +1,5 @@
 //! Pipelines that mix reads and writes on three nodes: their replies, and their cost in entries and quorum rounds.
 
-use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,19 +8,10 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
-use tests::http;
-use tests::raw::{Client, encode};
+use tests::raw::Client;
 
 /// Pairs of a `SET` and a `GET` in a pipeline.
 const PAIRS: u64 = 16;
-
-/// Sends command lines as one pipeline, and returns the replies.
-fn pipeline(client: &mut Client, lines: &[String]) -> Vec<Frame> {
-    let encoded = |line: &String| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-    let requests: Vec<u8> = lines.iter().flat_map(encoded).collect();
-    client.stream.write_all(&requests).unwrap();
-    lines.iter().map(|_| client.receive()).collect()
-}
 
 fn in_turn(key: &str) -> Vec<String> {
     (0..PAIRS).flat_map(|n| [format!("SET {key} {n}"), format!("GET {key}")]).collect()
@@ -38,7 +28,7 @@ fn a_read_in_a_pipeline_sees_exactly_the_writes_before_it_on_every_node() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
         for index in 0..3 {
-            let mut client = Client::connect(cluster.nodes[index].port);
+            let mut client = cluster.client(index);
             let large = "x".repeat(100_000);
             let asked = [
                 ("DEL k h l s", None),
@@ -75,7 +65,7 @@ fn a_read_in_a_pipeline_sees_exactly_the_writes_before_it_on_every_node() {
             ]
             .map(|(line, reply)| (line.to_owned(), reply.map(str::to_owned)));
             let (lines, expected): (Vec<String>, Vec<_>) = asked.into_iter().unzip();
-            let replies = pipeline(&mut client, &lines);
+            let replies = client.pipeline(&lines);
             for ((line, expected), reply) in lines.iter().zip(expected).zip(replies) {
                 let line = &line[..line.len().min(40)];
                 assert!(
@@ -94,26 +84,20 @@ const TRIES: usize = 3;
 
 /// The leader's last log index and its number of ReadIndex rounds.
 fn spent(cluster: &Cluster, leader: usize) -> (u64, u64) {
-    let text = http::get(cluster.http(leader), "/metrics").body;
-    let metric = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_else(|| panic!("{name}"));
-        line.trim().parse::<f64>().unwrap() as u64
-    };
-    (metric("raft_proxy_log_last_index "), metric("raft_proxy_read_index_rounds_total "))
+    let metric = |name| cluster.metric(leader, name) as u64;
+    (metric("log_last_index"), metric("read_index_rounds_total"))
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
     engine::on_each(|engine| {
-        let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_http();
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        let cluster = Cluster::prepare(&[engine; 3], &[]).with_http().formed();
         let leader = cluster.leader();
         // With Kiwi, reads are not inlined, so each pair needs an entry. It still needs no ReadIndex round.
         let in_log = if engine.is_kiwi() { PAIRS } else { 1 };
         for index in [leader, (leader + 1) % 3] {
-            let mut client = Client::connect(cluster.nodes[index].port);
+            let mut client = cluster.client(index);
             for (level, entries) in [("linearizable", in_log), ("lease", in_log), ("session", PAIRS)] {
                 assert_eq!(client.ask(&format!("RAFT.CONSISTENCY {level}")), "+OK");
                 // Let the previous pipeline finish.
@@ -121,7 +105,7 @@ fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
                 // Internal entries, such as address updates, may intervene, so take the minimum.
                 let least = (0..TRIES).map(|_| {
                     let before = spent(&cluster, leader);
-                    let replies = pipeline(&mut client, &in_turn("k"));
+                    let replies = client.pipeline(&in_turn("k"));
                     let after = spent(&cluster, leader);
                     check_in_turn(&replies, level);
                     (after.0 - before.0, after.1 - before.1)
@@ -143,9 +127,9 @@ fn the_reads_of_a_transaction_run_on_every_node() {
         // Lookups of Kiwi values, whether cached or not.
         let count = |index: usize, name: &str| cluster.backend(index, name).parse::<u64>().unwrap();
         let asked_for = |index: usize| count(index, "cache_hits") + count(index, "cache_misses");
-        assert_eq!(Client::connect(cluster.nodes[leader].port).ask("SET k v"), "+OK");
+        assert_eq!(cluster.client(leader).ask("SET k v"), "+OK");
         for index in 0..3 {
-            let mut client = Client::connect(cluster.nodes[index].port);
+            let mut client = cluster.client(index);
             wait_for("a value that is in the Kiwi alone", || {
                 let before = asked_for(index);
                 assert!(!client.ask("RAFT.READ eventual GET k").starts_with('-'));
@@ -155,7 +139,7 @@ fn the_reads_of_a_transaction_run_on_every_node() {
         for index in 0..3 {
             let before = [0, 1, 2].map(asked_for);
             let transaction = ["MULTI", "SET other 1", "GET k", "EXEC"].map(str::to_owned);
-            let replies = pipeline(&mut Client::connect(cluster.nodes[index].port), &transaction);
+            let replies = cluster.client(index).pipeline(&transaction);
             assert_eq!(format!("{:?}", replies[3]), "[+OK, \"v\"]");
             cluster.settle();
             let has_asked = [0, 1, 2].map(|index| asked_for(index) > before[index]);
@@ -193,7 +177,7 @@ fn own_or_newer(engine: Engine) {
                     let set = |n| format!("SET k {writer}:{n}");
                     let lines: Vec<String> =
                         (first..=number).flat_map(|n| [set(n), "GET k".to_owned()]).collect();
-                    let replies = pipeline(&mut client, &lines);
+                    let replies = client.pipeline(&lines);
                     for (own, pair) in (first..).zip(replies.chunks(2)) {
                         let [Frame::Status(_), Frame::Bulk(value)] = pair else { panic!("{pair:?}") };
                         let (by, n) = std::str::from_utf8(value).unwrap().split_once(':').unwrap();
@@ -215,6 +199,5 @@ fn own_or_newer(engine: Engine) {
     });
     let done: Vec<u64> = told.0.iter().map(|told| told.load(Ordering::SeqCst)).collect();
     assert!(done.iter().all(|done| *done > 0), "{done:?}");
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

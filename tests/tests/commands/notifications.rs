@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use adapter::batch::{Batch, CommandBuffer};
 use adapter::command::{self, Spec};
@@ -23,7 +23,7 @@ use tests::differential::compare::{self, Rule};
 use tests::differential::grammar::{self, RULES};
 use tests::differential::resp::Frame;
 use tests::differential::server::{Connection, RedisServer, make_payloads};
-use tests::differential::{Call, show};
+use tests::differential::{Call, now_ms, show, split};
 use tokio::runtime::Runtime;
 
 /// Calls that are compared.
@@ -54,16 +54,8 @@ const ALL_CLASSES: &str = "KEAn";
 /// Write commands for which Redis emits no notification.
 const SILENT: &[&str] = &["flushall", "flushdb", "swapdb", "pfdebug", "xack"];
 
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
-
 fn texts(call: &[&str]) -> Call {
     call.iter().map(|word| word.as_bytes().to_vec()).collect()
-}
-
-fn words(line: &str) -> Call {
-    texts(&line.split(' ').collect::<Vec<_>>())
 }
 
 #[derive(Default)]
@@ -127,19 +119,19 @@ impl Redis {
     fn start() -> Self {
         let server = RedisServer::start_with(&["--databases", "16", "--enable-debug-command", "yes"]);
         let mut caller = server.connect(Protocol::Resp2);
-        caller.call(&words("DEBUG SET-ACTIVE-EXPIRE 0"));
+        caller.call(&split("DEBUG SET-ACTIVE-EXPIRE 0"));
         let mut subscriber = server.connect(Protocol::Resp2);
-        subscriber.call(&words("SUBSCRIBE end"));
-        subscriber.call(&words("PSUBSCRIBE __key*@*__:*"));
+        subscriber.call(&split("SUBSCRIBE end"));
+        subscriber.call(&split("PSUBSCRIBE __key*@*__:*"));
         Self { caller, subscriber, _server: server }
     }
 
     fn run(&mut self, database: u8, call: &Call) -> Vec<Told> {
-        self.caller.call(&words(&format!("SELECT {database}")));
+        self.caller.call(&split(&format!("SELECT {database}")));
         if !matches!(self.caller.call_at_once(call), Frame::Error(_)) {
             compare::new_consumers(call).iter().for_each(|call| drop(self.caller.call(call)));
         }
-        self.caller.call(&words("PUBLISH end -"));
+        self.caller.call(&split("PUBLISH end -"));
         let mut told = Vec::new();
         loop {
             let message = self.subscriber.receive();
@@ -189,9 +181,9 @@ impl Bench {
     /// Flushes all data, and enables one event class or all.
     fn begin(&mut self, only: Option<(char, Class)>) {
         let classes = only.map_or(ALL_CLASSES.to_owned(), |(letter, _)| format!("E{letter}"));
-        self.redis.caller.call(&words(&format!("CONFIG SET notify-keyspace-events {classes}")));
+        self.redis.caller.call(&split(&format!("CONFIG SET notify-keyspace-events {classes}")));
         self.only = only.map(|(_, class)| class);
-        self.compare(0, &words("FLUSHALL"));
+        self.compare(0, &split("FLUSHALL"));
         self.calls = vec![classes];
     }
 
@@ -208,7 +200,7 @@ impl Bench {
     /// Gives a key a deadline and waits for that to pass.
     fn expire(&mut self, database: u8, key: &str) {
         let at = now_ms() + SOON;
-        let call = words(&format!("PEXPIREAT {key} {at}"));
+        let call = split(&format!("PEXPIREAT {key} {at}"));
         let theirs = self.redis.run(database, &call);
         // On a busy machine, the deadline may have passed before Redis got the command.
         let is_late = theirs.iter().any(|(_, event, _)| event == "del");
@@ -497,7 +489,7 @@ fn field_expiry_events_match_redis_7_4() {
     let start = now_ms();
     for ours in &mut bench.ours {
         for (time, line, expected) in OF_FIELDS {
-            let (reply, told) = ours.run(&bench.runtime, 0, &words(line), start + time);
+            let (reply, told) = ours.run(&bench.runtime, 0, &split(line), start + time);
             let told: Vec<String> = told.into_iter().map(|(_, (_, name, _))| name).collect();
             assert!(!reply.is_error() && told.join(" ") == *expected, "{}: {line}: {told:?}", ours.name);
         }

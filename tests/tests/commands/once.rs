@@ -35,8 +35,7 @@ fn every_node_returns_the_stored_reply_after_failover_and_flushall() {
         }
         assert_eq!(clients[1].ask(&once("3 EVAL return{redis.call('INCR','n')} 0")), "[:2]");
         let leader = cluster.leader();
-        cluster.kill(leader);
-        cluster.launch(leader);
+        cluster.crash_and_restart(leader);
         cluster.leader();
         for port in cluster.ports() {
             let mut client = Client::connect(port);
@@ -59,8 +58,7 @@ fn every_node_returns_the_stored_reply_after_failover_and_flushall() {
             (&format!("RAFT.SESSION CLOSE {id}"), ":1"),
             (&once("4 INCR n"), NO_SESSION),
         ]);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -130,6 +128,5 @@ fn retried_commands_are_applied_once_across_leader_kills() {
         (last, last),
         "each step is answered to one, once"
     );
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

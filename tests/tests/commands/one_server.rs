@@ -1,9 +1,8 @@
 //! Behaviour of a single Redis that applications rely on, across the nodes of a cluster.
 
-use std::io::Write;
 use std::thread;
 
-use tests::ask::{ask, wait_for};
+use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::engine::{self, ALL_ON_KIWI};
@@ -12,19 +11,13 @@ use tests::solo::Solo;
 
 const PUBLISH_IN_SCRIPT: &str = "EVAL return(redis.call('PUBLISH','news','logged')) 0";
 
-fn client(cluster: &Cluster, node: usize) -> Client {
-    Client::connect(cluster.nodes[node].port)
-}
-
 fn next(client: &mut Client) -> String {
     format!("{:?}", client.receive())
 }
 
 /// Sends commands in one packet and returns their replies.
 fn pipeline(client: &mut Client, lines: &[&str]) -> Vec<String> {
-    let encode = |line: &&str| tests::raw::encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-    client.stream.write_all(&lines.iter().flat_map(encode).collect::<Vec<_>>()).unwrap();
-    lines.iter().map(|_| next(client)).collect()
+    client.pipeline(lines).iter().map(|reply| format!("{reply:?}")).collect()
 }
 
 fn pairs_of_nodes() -> impl Iterator<Item = (usize, usize)> {
@@ -41,7 +34,7 @@ fn a_limiter_that_uses_time_as_its_member_admits_exactly_its_limit() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_shipped(&[engine; 3], &ALL_ON_KIWI);
         let caller = |number: usize| {
-            let mut client = client(&cluster, number % 3);
+            let mut client = cluster.client(number % 3);
             let call =
                 move |_| client.call(&[b"EVAL", LIMITER.as_bytes(), b"1", b"window"]).integer().unwrap();
             thread::spawn(|| (0..40).map(call).sum::<i64>())
@@ -56,14 +49,14 @@ fn a_limiter_that_uses_time_as_its_member_admits_exactly_its_limit() {
 #[ignore = "make test-all: slow"]
 fn evalsha_finds_an_evaluated_script_and_all_nodes_evict_the_same() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
-    let mut caller = client(&cluster, 0);
+    let mut caller = cluster.client(0);
     let mut names = Vec::new();
     for thousand in 0..18 {
         let others: Vec<String> = (0..1025).map(|n| format!("EVAL return({thousand}.{n}) 0")).collect();
         pipeline(&mut caller, &others.iter().map(String::as_str).collect::<Vec<_>>());
         let source = format!("return(redis.sha1hex(ARGV[1]))--{thousand}{}", "x".repeat(70_000));
         names.push(caller.ask(&format!("EVAL {source} 0 {source}")).replace('"', ""));
-        assert!(client(&cluster, 1).ask(&format!("EVALSHA {} 0 x", names[thousand])).starts_with('"'));
+        assert!(cluster.client(1).ask(&format!("EVALSHA {} 0 x", names[thousand])).starts_with('"'));
         assert!(caller.ask(&format!("EVALSHA {} 0 x", names[0])).starts_with('"'), "a script in use stays");
     }
     caller.check(&[(&format!("SCRIPT EXISTS {}", names[..3].join(" ")), "[:1, :0, :1]")]);
@@ -75,7 +68,7 @@ fn evalsha_finds_an_evaluated_script_and_all_nodes_evict_the_same() {
 fn a_short_blocking_pop_on_a_follower_finds_an_acknowledged_push() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     for (pusher, popper) in pairs_of_nodes() {
-        let (mut pusher, mut popper) = (client(&cluster, pusher), client(&cluster, popper));
+        let (mut pusher, mut popper) = (cluster.client(pusher), cluster.client(popper));
         for _ in 0..50 {
             pusher.check(&[("RPUSH k x", ":1")]);
             popper.check(&[("BLPOP k 0.001", r#"["k", "x"]"#)]);
@@ -97,7 +90,7 @@ fn a_blocked_client_is_served_before_the_pushers_next_command() {
         ("BZPOPMIN k 0", &["ZADD k 5 1", "ZREM k 1"]),
     ];
     for (from, at) in pairs_of_nodes() {
-        let [mut pusher, mut waiter, mut observer] = [from, at, at].map(|node| client(&cluster, node));
+        let [mut pusher, mut waiter, mut observer] = [from, at, at].map(|node| cluster.client(node));
         for ((blocking, commands), at_once) in cases.iter().flat_map(|case| [(case, 1), (case, 10)]) {
             waiter.say(blocking);
             observer.await_info("clients", "blocked_clients:1");
@@ -115,7 +108,7 @@ fn scripts_and_transactions_count_subscribers_and_their_messages_are_not_overtak
     engine::on_each(|engine| {
         let cluster = Cluster::start_shipped(&[engine; 3], &ALL_ON_KIWI);
         for (from, at) in pairs_of_nodes() {
-            let (mut publisher, mut subscriber) = (client(&cluster, from), client(&cluster, at));
+            let (mut publisher, mut subscriber) = (cluster.client(from), cluster.client(at));
             subscriber.ask("SUBSCRIBE news");
             for _ in 0..10 {
                 let direct = "PUBLISH news direct";
@@ -140,11 +133,11 @@ fn scripts_and_transactions_count_subscribers_and_their_messages_are_not_overtak
 fn subscribers_stop_counting_when_they_or_their_nodes_are_gone() {
     let mut cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let [first, _second, _third] = [0, 1, 2].map(|node| {
-        let mut subscriber = client(&cluster, node);
+        let mut subscriber = cluster.client(node);
         pipeline(&mut subscriber, &["SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE shard"]);
         subscriber
     });
-    let mut publisher = client(&cluster, 0);
+    let mut publisher = cluster.client(0);
     publisher.check(&[
         ("FLUSHALL", "+OK"),
         (PUBLISH_IN_SCRIPT, ":6"),
@@ -157,8 +150,7 @@ fn subscribers_stop_counting_when_they_or_their_nodes_are_gone() {
     let mut counts = |count| wait_for(count, || publisher.ask(PUBLISH_IN_SCRIPT) == count);
     drop(first);
     counts(":4");
-    cluster.kill(1);
-    cluster.launch(1);
+    cluster.crash_and_restart(1);
     counts(":2");
     cluster.kill(2);
     counts(":0");
@@ -168,21 +160,20 @@ fn subscribers_stop_counting_when_they_or_their_nodes_are_gone() {
 fn keyspace_notifications_are_configured_for_the_whole_cluster() {
     let mut cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     cluster.stop(2);
-    let mut admin = client(&cluster, 0);
+    let mut admin = cluster.client(0);
     admin.check(&[("CONFIG SET notify-keyspace-events KA maxmemory 1gb", "+OK")]);
     assert!(admin.ask("CONFIG SET maxmemory 1 raft.request_timeout never").starts_with("-ERR"));
     cluster.launch(2);
     for node in 0..3 {
-        ask::<()>(&mut cluster.connect(node), "DBSIZE").unwrap();
-        let mut subscriber = client(&cluster, node);
+        cluster.run(node, "DBSIZE");
+        let mut subscriber = cluster.client(node);
         subscriber.ask("SUBSCRIBE __keyspace@0__:k");
         admin.check(&[("SET k v", "+OK")]);
         assert_eq!(next(&mut subscriber), r#"["message", "__keyspace@0__:k", "set"]"#);
-        client(&cluster, node).check(&[("CONFIG GET maxmemory", r#"["maxmemory", "1073741824"]"#)]);
+        cluster.client(node).check(&[("CONFIG GET maxmemory", r#"["maxmemory", "1073741824"]"#)]);
     }
     admin.check(&[("CONFIG SET limits.max_data_bytes default", "+OK")]);
-    (0..3)
-        .for_each(|node| client(&cluster, node).check(&[("CONFIG GET maxmemory", r#"["maxmemory", "0"]"#)]));
+    (0..3).for_each(|node| cluster.client(node).check(&[("CONFIG GET maxmemory", r#"["maxmemory", "0"]"#)]));
 }
 
 #[test]

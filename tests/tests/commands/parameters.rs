@@ -53,7 +53,7 @@ type Parameters = BTreeMap<String, String>;
 
 fn parameters(client: &mut Client) -> Parameters {
     let reply = client.call(&[b"CONFIG", b"GET", b"*"]);
-    let text = |index: usize| String::from_utf8(reply.items()[index].bytes().unwrap().to_vec()).unwrap();
+    let text = |index: usize| reply.items()[index].text();
     (0..reply.items().len()).step_by(2).map(|index| (text(index), text(index + 1))).collect()
 }
 

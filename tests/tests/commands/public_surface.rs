@@ -1,12 +1,9 @@
 //! The replies and errors of the RedisRaft and Redis Cluster administration commands, before, during and after a node's
 //! membership. `routing` tests the output of `CLUSTER`, and `membership` tests invalid arguments.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
 use redis::Value;
-use tests::ask::text_of;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::ask::{retry, text_of};
+use tests::cluster::Cluster;
 use tests::engine::Engine;
 
 /// A reply as RESP2 shows it in one line.
@@ -51,15 +48,10 @@ fn check(cluster: &Cluster, index: usize, expected: &[(&str, &str)]) {
 }
 
 fn until(cluster: &Cluster, index: usize, line: &str, pattern: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    retry(&format!("{pattern} from {line} on node {}", index + 1), || {
         let reply = ask(&mut cluster.connect(index), line);
-        if is_like(&reply, pattern) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{line} on node {}: {reply}, never {pattern}", index + 1);
-        sleep(Duration::from_millis(50));
-    }
+        if is_like(&reply, pattern) { Ok(()) } else { Err(reply) }
+    });
 }
 
 #[test]
@@ -217,8 +209,7 @@ fn errors_without_a_majority_distinguish_rejected_from_unknown() {
     assert_eq!(ask(&mut connection, "SET k w"), "-TIMEOUT not committed yet");
     assert_eq!(ask(&mut connection, "GET k"), "-TIMEOUT no quorum for read");
     assert_eq!(ask(&mut connection, "RAFT.READ eventual GET k"), "$v");
-    cluster.kill(leader);
-    cluster.launch(leader);
+    cluster.crash_and_restart(leader);
     until(&cluster, leader, "SET k x", "-CLUSTERDOWN No raft leader");
     until(&cluster, leader, "RAFT.TRANSFER_LEADER", "-CLUSTERDOWN No raft leader");
 }

@@ -298,8 +298,7 @@ fn randomness_time_and_order_are_the_same_on_every_node() {
                 clients[(round + number) % 3].call(&args(&["EVAL", source, "0", &number.to_string()]));
             }
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
         for key in ["random", "seeded", "time", "members", "popped", "randomkey", "order", "float", "ttl"] {
             assert_eq!(clients[1].ask(&format!("EXISTS {key}")), ":1", "{key}");
         }
@@ -314,7 +313,7 @@ fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushal
         let mut cluster = Cluster::start_with(&[engine; 3], &settings);
         let away = (cluster.leader() + 1) % 3;
         cluster.stop(away);
-        let mut client = Client::connect(cluster.nodes[cluster.leader()].port);
+        let mut client = cluster.client(cluster.leader());
         let Frame::Bulk(hash) = client.call(&args(&["SCRIPT", "LOAD", LIMITER])) else { panic!("no hash") };
         let hash = String::from_utf8(hash.to_vec()).unwrap();
         assert_eq!(client.call(&args(&["FUNCTION", "LOAD", LIBRARY])), Frame::Bulk((*b"counters").into()));
@@ -328,11 +327,10 @@ fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushal
         let mut count = 0;
         for round in 0..3 {
             let leader = cluster.leader();
-            cluster.kill(leader);
-            cluster.launch(leader);
+            cluster.crash_and_restart(leader);
             cluster.leader();
             for node in 0..3 {
-                let mut client = Client::connect(cluster.nodes[node].port);
+                let mut client = cluster.client(node);
                 count += 1;
                 let reply = format!("{:?}", client.call(&args(&["EVALSHA", &hash, "1", "limit", "1000000"])));
                 assert!(reply.starts_with(&format!("[:{count}, :")), "round {round}, node {node}: {reply}");
@@ -343,8 +341,7 @@ fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushal
                 ]);
             }
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -397,7 +394,7 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
         let leader = cluster.leader();
         let term = |node: usize| cluster.status(node).unwrap().term;
         let (before, follower) = (term(leader), (leader + 1) % 3);
-        let mut client = Client::connect(cluster.nodes[follower].port);
+        let mut client = cluster.client(follower);
         client.check(&[
             ("SET k 1", "+OK"),
             ("RPUSH kl a", ":1"),
@@ -429,8 +426,7 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
             ("SELECT 1", "+OK"),
         ]);
         client.check(&[("GET other", "\"1\""), ("DBSIZE", ":1")]);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
         for node in 0..3 {
             assert_eq!(term(node), before, "there was an election");
             let most = memory(cluster.pid(node), "VmHWM").unwrap();
@@ -455,13 +451,8 @@ fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
                     let client = redis::Client::open(("127.0.0.1", ports[(worker + number) % 3])).unwrap();
                     let Ok(mut connection) = client.get_connection() else { continue };
                     let name = format!("{worker}:{number}");
-                    let result: RedisResult<Value> = redis::cmd("EVAL")
-                        .arg(source)
-                        .arg(2)
-                        .arg("n")
-                        .arg("l")
-                        .arg(&name)
-                        .query(&mut connection);
+                    let result: RedisResult<Value> =
+                        redis::cmd("EVAL").arg((source, 2, "n", "l", &name)).query(&mut connection);
                     match result {
                         Ok(_) => done.push(name),
                         Err(_) => unknown += 1,
@@ -473,8 +464,7 @@ fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
         .collect();
     thread::sleep(Duration::from_millis(500));
     let leader = cluster.leader();
-    cluster.kill(leader);
-    cluster.launch(leader);
+    cluster.crash_and_restart(leader);
     cluster.leader();
     let results: Vec<_> = workers.into_iter().map(|worker| worker.join().unwrap()).collect();
     let done: Vec<String> = results.iter().flat_map(|(done, _)| done.clone()).collect();
@@ -491,6 +481,5 @@ fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
     for name in &done {
         assert_eq!(list.iter().filter(|other| *other == name).count(), 1, "{name}");
     }
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

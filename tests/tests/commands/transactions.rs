@@ -2,10 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use redis::{Connection, Value};
-use tests::ask::{self, ask, text_of};
+use tests::ask::{self, ask, text_of, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::solo::Solo;
@@ -22,8 +21,7 @@ fn begin(connection: &mut Connection, commands: &[&str]) -> redis::RedisResult<V
     let mut pipe = redis::pipe();
     pipe.atomic();
     for command in commands {
-        let mut words = command.split(' ');
-        pipe.cmd(words.next().unwrap()).arg(words.collect::<Vec<_>>());
+        pipe.add_command(ask::words(command));
     }
     pipe.query(connection)
 }
@@ -42,77 +40,71 @@ fn integers(value: &Value) -> Vec<i64> {
 #[test]
 #[ignore = "make test-all: slow"]
 fn transactions_are_atomic_and_applied_once_across_leader_kills() {
-    engine::on_each(transfer);
-}
-
-fn transfer(engine: Engine) {
-    let mut cluster = Cluster::start(&[engine; 3]);
-    let (told, stop) = (Told::default(), AtomicBool::new(false));
-    let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
-    let connect = |node: usize| ask::connect(ports[node % 3]);
-    thread::scope(|scope| {
-        // Stop the workers even if this thread panics, because the scope joins them.
-        let _stops = StopGuard(&stop);
-        for number in 0..6 {
-            let (told, stop, connect) = (&told, &stop, &connect);
-            scope.spawn(move || {
-                let mut connection = connect(number);
-                while !stop.load(Ordering::Relaxed) {
-                    // A transaction sees its own writes and those of earlier transactions.
-                    let commands = ["INCR one", "GET two", "INCR two", "GET one"];
-                    match begin(&mut connection, &commands) {
-                        Ok(answer) => {
-                            let [one, before, two, again] = integers(&answer)[..] else {
-                                panic!("{answer:?}")
-                            };
-                            assert!(one == two && before == one - 1 && again == one, "{answer:?}");
-                            told.done.fetch_add(1, Ordering::Relaxed);
-                        }
-                        Err(error) if text_of(&error).starts_with("CLUSTERDOWN") => {}
-                        Err(_) => {
-                            told.unknown.fetch_add(1, Ordering::Relaxed);
-                            connection = connect(number);
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start(&[engine; 3]);
+        let (told, stop) = (Told::default(), AtomicBool::new(false));
+        let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
+        let connect = |node: usize| ask::connect(ports[node % 3]);
+        thread::scope(|scope| {
+            // Stop the workers even if this thread panics, because the scope joins them.
+            let _stops = StopGuard(&stop);
+            for number in 0..6 {
+                let (told, stop, connect) = (&told, &stop, &connect);
+                scope.spawn(move || {
+                    let mut connection = connect(number);
+                    while !stop.load(Ordering::Relaxed) {
+                        // A transaction sees its own writes and those of earlier transactions.
+                        let commands = ["INCR one", "GET two", "INCR two", "GET one"];
+                        match begin(&mut connection, &commands) {
+                            Ok(answer) => {
+                                let [one, before, two, again] = integers(&answer)[..] else {
+                                    panic!("{answer:?}")
+                                };
+                                assert!(one == two && before == one - 1 && again == one, "{answer:?}");
+                                told.done.fetch_add(1, Ordering::Relaxed);
+                            }
+                            Err(error) if text_of(&error).starts_with("CLUSTERDOWN") => {}
+                            Err(_) => {
+                                told.unknown.fetch_add(1, Ordering::Relaxed);
+                                connection = connect(number);
+                            }
                         }
                     }
-                }
-            });
-        }
-        for number in 0..3 {
-            let (stop, connect) = (&stop, &connect);
-            scope.spawn(move || {
-                let mut connection = connect(number);
-                while !stop.load(Ordering::Relaxed) {
-                    match begin(&mut connection, &["GET one", "GET two"]) {
-                        Ok(answer) => {
-                            let seen = integers(&answer);
-                            assert_eq!(seen[0], seen[1], "half of a transaction was seen");
-                        }
-                        Err(_) => connection = connect(number),
-                    }
-                }
-            });
-        }
-        for _ in 0..2 {
-            let before = told.done.load(Ordering::Relaxed);
-            let deadline = Instant::now() + Duration::from_secs(30);
-            while told.done.load(Ordering::Relaxed) < before + 200 {
-                assert!(Instant::now() < deadline, "no transaction is done");
-                thread::sleep(Duration::from_millis(5));
+                });
             }
-            let leader = cluster.leader();
-            cluster.kill(leader);
+            for number in 0..3 {
+                let (stop, connect) = (&stop, &connect);
+                scope.spawn(move || {
+                    let mut connection = connect(number);
+                    while !stop.load(Ordering::Relaxed) {
+                        match begin(&mut connection, &["GET one", "GET two"]) {
+                            Ok(answer) => {
+                                let seen = integers(&answer);
+                                assert_eq!(seen[0], seen[1], "half of a transaction was seen");
+                            }
+                            Err(_) => connection = connect(number),
+                        }
+                    }
+                });
+            }
+            for _ in 0..2 {
+                let before = told.done.load(Ordering::Relaxed);
+                wait_for("transactions", || told.done.load(Ordering::Relaxed) >= before + 200);
+                let leader = cluster.leader();
+                cluster.kill(leader);
+                cluster.leader();
+                cluster.launch(leader);
+            }
             cluster.leader();
-            cluster.launch(leader);
-        }
-        cluster.leader();
+        });
+        cluster.settle();
+        let (done, unknown) = (told.done.into_inner(), told.unknown.into_inner());
+        let total = integers(&begin(&mut cluster.connect(0), &["GET one", "GET two"]).unwrap());
+        assert_eq!(total[0], total[1]);
+        let total = total[0] as u64;
+        assert!((done..=done + unknown).contains(&total), "{total} of {done} done and {unknown} unknown");
+        cluster.assert_equal_digests();
     });
-    cluster.settle();
-    let (done, unknown) = (told.done.into_inner(), told.unknown.into_inner());
-    let total = integers(&begin(&mut cluster.connect(0), &["GET one", "GET two"]).unwrap());
-    assert_eq!(total[0], total[1]);
-    let total = total[0] as u64;
-    assert!((done..=done + unknown).contains(&total), "{total} of {done} done and {unknown} unknown");
-    cluster.assert_equal_digests();
 }
 
 #[test]

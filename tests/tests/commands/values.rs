@@ -93,11 +93,8 @@ fn noise(len: usize, seed: u64) -> Bytes {
 }
 
 fn ask<T: FromRedisValue>(node: &mut Connection, args: &[&[u8]]) -> T {
-    let mut call = cmd(std::str::from_utf8(args[0]).unwrap());
-    args[1..].iter().for_each(|arg| {
-        call.arg(*arg);
-    });
-    call.query(node).unwrap_or_else(|error| panic!("{}: {error}", args[0].escape_ascii()))
+    let reply = cmd(std::str::from_utf8(args[0]).unwrap()).arg(&args[1..]).query(node);
+    reply.unwrap_or_else(|error| panic!("{}: {error}", args[0].escape_ascii()))
 }
 
 /// Writes `content` to `key`.

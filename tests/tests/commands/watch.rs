@@ -4,23 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use redis::{Connection, RedisResult, Value};
-use tests::ask::{self, ask, text_of};
+use tests::ask::{self, ask, text_of, wait_for};
 use tests::cluster::Cluster;
-use tests::differential::call;
 use tests::differential::server::RedisServer;
+use tests::differential::split;
 use tests::engine::{self, Engine};
 use tests::raw::Client;
 use tests::stop_guard::StopGuard;
-
-fn start(engine: Engine) -> Cluster {
-    Cluster::start(&[engine; 3])
-}
 
 /// The commands that clients interleave. None deletes a key that was missing when it was watched, because revisions
 /// differ from Redis in that case.
@@ -78,41 +74,35 @@ const MOVES: &[&str] = &[
 #[test]
 #[ignore = "make test-all: slow"]
 fn interleaved_watches_match_redis() {
-    engine::on_each(interleave);
-}
-
-fn interleave(engine: Engine) {
-    let cluster = start(engine);
-    let redis = RedisServer::start();
-    let mut theirs: Vec<_> = (0..3).map(|_| redis.connect(Protocol::Resp2)).collect();
-    let mut ours: Vec<Client> = cluster.ports().into_iter().map(Client::connect).collect();
-    let (seed, mut nil, mut done) = (tests::seed::seed(), 0, 0);
-    let mut chance = StdRng::seed_from_u64(seed);
-    let begin = ["FLUSHALL", "SET s 7", "HSET a f 0", "RPUSH b x", "ZADD z 1 m", "SADD t m"];
-    let moves: Vec<&str> = (0..2500).map(|_| MOVES[chance.random_range(0..MOVES.len())]).collect();
-    for line in begin.into_iter().chain(moves) {
-        let client = chance.random_range(0..3);
-        let expected = format!("{:?}", theirs[client].call(&call(&words(line))));
-        let got = ours[client].ask(line);
-        assert_eq!(got, expected, "seed {seed}: client {client}: {line}");
-        if line == "EXEC" {
-            nil += usize::from(got == "null-array");
-            done += usize::from(got.starts_with('['));
+    engine::on_each(|engine| {
+        let cluster = Cluster::start(&[engine; 3]);
+        let redis = RedisServer::start();
+        let mut theirs: Vec<_> = (0..3).map(|_| redis.connect(Protocol::Resp2)).collect();
+        let mut ours: Vec<Client> = cluster.ports().into_iter().map(Client::connect).collect();
+        let (seed, mut nil, mut done) = (tests::seed::seed(), 0, 0);
+        let mut chance = StdRng::seed_from_u64(seed);
+        let begin = ["FLUSHALL", "SET s 7", "HSET a f 0", "RPUSH b x", "ZADD z 1 m", "SADD t m"];
+        let moves: Vec<&str> = (0..2500).map(|_| MOVES[chance.random_range(0..MOVES.len())]).collect();
+        for line in begin.into_iter().chain(moves) {
+            let client = chance.random_range(0..3);
+            let expected = format!("{:?}", theirs[client].call(&split(line)));
+            let got = ours[client].ask(line);
+            assert_eq!(got, expected, "seed {seed}: client {client}: {line}");
+            if line == "EXEC" {
+                nil += usize::from(got == "null-array");
+                done += usize::from(got.starts_with('['));
+            }
         }
-    }
-    assert!(nil > 5 && done > 5, "{nil} transactions were refused, {done} were not");
-    cluster.assert_equal_digests();
-}
-
-fn words(line: &str) -> Vec<&[u8]> {
-    line.split(' ').map(str::as_bytes).collect()
+        assert!(nil > 5 && done > 5, "{nil} transactions were refused, {done} were not");
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
 fn watch_detects_expiry() {
-    let cluster = start(Engine::Embedded);
-    let mut watching = Client::connect(cluster.nodes[0].port);
-    let mut other = Client::connect(cluster.nodes[1].port);
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    let mut watching = cluster.client(0);
+    let mut other = cluster.client(1);
     let (ok, queued) = ("+OK", "+QUEUED");
     other.check(&[("SET short 1 PX 1000", ok)]);
     watching.check(&[("WATCH short", ok)]);
@@ -125,9 +115,8 @@ fn watch_detects_expiry() {
 #[ignore = "make test-all: slow"]
 fn watch_detects_a_missing_key_that_is_created_and_deleted() {
     engine::on_each(|engine| {
-        let cluster = start(engine);
-        cluster.wait_for_newest_version();
-        let [mut watching, mut other] = [0, 1].map(|node| Client::connect(cluster.nodes[node].port));
+        let cluster = Cluster::start(&[engine; 3]);
+        let [mut watching, mut other] = [0, 1].map(|node| cluster.client(node));
         for (lines, aborts) in [
             ("SET lock 1; DEL lock", true),
             ("SET lock 1; DEL lock; WATCH lock; UNWATCH", true),
@@ -144,16 +133,14 @@ fn watch_detects_a_missing_key_that_is_created_and_deleted() {
                 other.ask("DEL lock");
             }
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
-    let cluster = start(Engine::Embedded);
-    cluster.wait_for_newest_version();
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
     thread::scope(|scope| {
         for mut client in cluster.ports().into_iter().map(Client::connect) {
             scope.spawn(move || {
@@ -169,14 +156,14 @@ fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
             });
         }
     });
-    Client::connect(cluster.nodes[0].port).check(&[("GET count", "\"90\"")]);
+    cluster.client(0).check(&[("GET count", "\"90\"")]);
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn watch_on_a_starting_node_fails_with_a_retryable_error() {
-    let mut cluster = start(Engine::Embedded);
-    (0..3).for_each(|node| cluster.kill(node));
+    let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
+    cluster.kill_all();
     // The node spends about a second probing its peers.
     cluster.launch(0);
     let error = ask::<Value>(&mut cluster.connect(0), "WATCH k").unwrap_err();
@@ -202,13 +189,8 @@ fn step_under_watch(connection: &mut Connection) -> RedisResult<Option<i64>> {
 }
 
 fn step_by_revision(connection: &mut Connection) -> RedisResult<Option<i64>> {
-    let (revision, value): (Vec<u64>, Option<i64>) = redis::pipe()
-        .atomic()
-        .cmd("RAFT.REVISION")
-        .arg("counter")
-        .cmd("GET")
-        .arg("counter")
-        .query(connection)?;
+    let (revision, value): (Vec<u64>, Option<i64>) =
+        redis::pipe().atomic().cmd("RAFT.REVISION").arg("counter").get("counter").query(connection)?;
     let next = value.unwrap_or(0) + 1;
     let answer: Option<String> =
         ask(connection, &format!("RAFT.IF counter {} SET counter {next}", revision[0]))?;
@@ -216,7 +198,7 @@ fn step_by_revision(connection: &mut Connection) -> RedisResult<Option<i64>> {
 }
 
 fn count(engine: Engine) {
-    let mut cluster = start(engine);
+    let mut cluster = Cluster::start(&[engine; 3]);
     let ports = cluster.ports();
     let (done, unknown, stop) = (Mutex::new(BTreeSet::new()), AtomicU64::new(0), AtomicBool::new(false));
     let connect = |number: usize| ask::connect(ports[number % 3]);
@@ -246,13 +228,8 @@ fn count(engine: Engine) {
         }
         for _ in 0..2 {
             let before = done.lock().unwrap().len();
-            let deadline = Instant::now() + Duration::from_secs(30);
-            while done.lock().unwrap().len() < before + 100
-                && !clients.iter().any(|client| client.is_finished())
-            {
-                assert!(Instant::now() < deadline, "the counter is not raised");
-                thread::sleep(Duration::from_millis(5));
-            }
+            let has_failed = || clients.iter().any(|client| client.is_finished());
+            wait_for("increments", || done.lock().unwrap().len() >= before + 100 || has_failed());
             let leader = cluster.leader();
             cluster.kill(leader);
             cluster.leader();
@@ -270,7 +247,7 @@ fn count(engine: Engine) {
 
 #[test]
 fn revisions_are_the_same_on_every_node_and_outlive_restarts_and_snapshots() {
-    let mut cluster = start(Engine::Embedded);
+    let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let mut connection = cluster.connect(0);
     for line in ["SET a 1", "SET b 1", "HSET h f 1", "HSET h f 1"] {
         let () = ask(&mut connection, line).unwrap();
@@ -282,9 +259,8 @@ fn revisions_are_the_same_on_every_node_and_outlive_restarts_and_snapshots() {
     let new = cluster.add(Engine::Embedded);
     cluster.launch(new);
     let join = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
-    let () = ask(&mut cluster.connect(new), &join).unwrap();
-    cluster.stop(1);
-    cluster.launch(1);
+    cluster.run(new, &join);
+    cluster.restart(1);
     for node in 0..4 {
         let again: Vec<u64> = ask(&mut cluster.connect(node), revisions).unwrap();
         assert_eq!(again, told, "node {node}");

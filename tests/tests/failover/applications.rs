@@ -119,7 +119,7 @@ struct Program {
 impl Program {
     fn start(name: &str, ports: &[u16], words: &[&str], dir: &Path) -> Self {
         let interpreter = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
-            Some("py") => std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned()),
+            Some("py") => tests::env::python(),
             _ => "node".to_owned(),
         };
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("apps").join(name);

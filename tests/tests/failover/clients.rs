@@ -11,28 +11,25 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 fn tour(program: &str, script: &str, port: u16) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tours").join(script);
     let output = Command::new(program).arg(script).arg(port.to_string()).output().unwrap();
-    let said =
-        format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let said = tests::cli::text(&output);
     assert!(output.status.success() && said.contains("tour done"), "{program}: {said}");
 }
 
 #[test]
 #[ignore = "make test-all: needs client libraries"]
 fn redis_cli_redis_py_and_redis_rs_work_on_the_leader_and_on_a_follower() {
-    engine::on_each(do_tours);
-}
-
-fn do_tours(engine: Engine) {
-    let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let leader = cluster.leader();
-    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    for index in [leader, (leader + 1) % 3] {
-        let port = cluster.nodes[index].port;
-        tour("bash", "tour.sh", port);
-        tour(&python, "tour.py", port);
-        redis_rs(&mut cluster.connect(index)).unwrap();
-    }
-    cluster.assert_equal_digests();
+    engine::on_each(|engine| {
+        let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let leader = cluster.leader();
+        let python = tests::env::python();
+        for index in [leader, (leader + 1) % 3] {
+            let port = cluster.nodes[index].port;
+            tour("bash", "tour.sh", port);
+            tour(&python, "tour.py", port);
+            redis_rs(&mut cluster.connect(index)).unwrap();
+        }
+        cluster.assert_equal_digests();
+    });
 }
 
 fn redis_rs(connection: &mut redis::Connection) -> RedisResult<()> {
@@ -43,16 +40,8 @@ fn redis_rs(connection: &mut redis::Connection) -> RedisResult<()> {
     assert_eq!(connection.hgetall::<_, HashMap<String, i64>>("h")?["b"], 2);
     let () = connection.zadd_multiple("z", &[(1.5, "x"), (2.5, "y")])?;
     assert_eq!(connection.zrange_withscores::<_, Vec<(String, f64)>>("z", 0, -1)?[1], ("y".to_owned(), 2.5));
-    let (a, b): (i64, Vec<String>) = redis::pipe()
-        .cmd("RPUSH")
-        .arg("l")
-        .arg("1")
-        .arg("2")
-        .cmd("LRANGE")
-        .arg("l")
-        .arg(0)
-        .arg(-1)
-        .query(connection)?;
+    let (a, b): (i64, Vec<String>) =
+        redis::pipe().rpush("l", &["1", "2"]).lrange("l", 0, -1).query(connection)?;
     assert_eq!((a, b), (2, vec!["1".to_owned(), "2".to_owned()]));
     let mut keys: Vec<String> = connection.scan()?.collect::<RedisResult<_>>()?;
     keys.sort();
@@ -75,8 +64,7 @@ fn run_redis_benchmark(engine: Engine) {
             .args(["-t", "ping,set,get,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,lrange,mset"])
             .output()
             .unwrap();
-        let said =
-            format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let said = tests::cli::text(&output);
         assert!(output.status.success(), "{said}");
         let lower = said.to_lowercase();
         assert!(!lower.contains("err") && !lower.contains("warning"), "{said}");

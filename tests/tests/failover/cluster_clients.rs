@@ -13,7 +13,8 @@ use redis::cluster::ClusterClientBuilder;
 use redis::cluster_read_routing::RandomReplicaStrategy;
 use redis::{Commands, RedisResult};
 use serde_json::Value;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::ask::{retry, wait_for};
+use tests::cluster::Cluster;
 use tests::engine::Engine;
 
 /// Writers per client. Each may have one command in flight when the leader dies.
@@ -89,15 +90,11 @@ impl Tour {
 /// Waits until a follower has served a read to a READONLY client.
 fn wait_for_reads_from_replicas(cluster: &Cluster) {
     let leader = cluster.leader();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     let reads = |index: usize| -> bool {
         let list: String = redis::cmd("CLIENT").arg("LIST").query(&mut cluster.connect(index)).unwrap();
         list.lines().any(|line| line.contains(" cmd=get "))
     };
-    while !(0..3).filter(|index| *index != leader && cluster.runs(*index)).any(reads) {
-        assert!(Instant::now() < deadline, "no replica is read from");
-        thread::sleep(Duration::from_millis(20));
-    }
+    wait_for("a read", || cluster.running().into_iter().filter(|index| *index != leader).any(reads));
 }
 
 fn through_the_loss_of_a_leader(
@@ -121,7 +118,7 @@ fn through_the_loss_of_a_leader(
 fn redis_py_follows_a_failover_and_reads_from_replicas() {
     for routing in ["auto", "redirect"] {
         through_the_loss_of_a_leader(routing, "redis-py", |cluster| {
-            let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+            let python = tests::env::python();
             let tour = Tour::start(Command::new(python), "cluster_tour.py", cluster);
             Box::new(|| tour.go_on())
         });
@@ -212,15 +209,10 @@ impl RedisRs {
 
     fn wait_for(&self, more: usize) {
         let acknowledged = || self.report.lock().unwrap().acknowledged.len();
-        let (target, deadline) = (acknowledged() + more, Instant::now() + WAIT_TIMEOUT);
-        while acknowledged() < target {
-            assert!(
-                Instant::now() < deadline,
-                "writes do not flow: {:?}",
-                self.report.lock().unwrap().errors
-            );
-            thread::sleep(Duration::from_millis(10));
-        }
+        let target = acknowledged() + more;
+        retry("writes", || {
+            (acknowledged() >= target).then_some(()).ok_or_else(|| self.report.lock().unwrap().errors.clone())
+        });
     }
 
     fn go_on(self) -> Report {

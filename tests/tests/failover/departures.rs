@@ -8,7 +8,6 @@ use nix::sys::signal::Signal;
 use tests::ask::wait_for;
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine::Embedded;
-use tests::raw::Client;
 use tests::solo::is_closed;
 
 #[test]
@@ -16,11 +15,10 @@ fn a_shutdown_during_the_read_barrier_of_a_blocking_pop_leaves_the_job_in_its_qu
     // The delayed follower must not start an election.
     let timeouts = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "3s")];
     let mut cluster = Cluster::start_linked(&[Embedded; 3], &timeouts);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let [mut producer, mut worker, mut observer] =
-        [leader, follower, follower].map(|node| Client::connect(cluster.nodes[node].port));
+        [leader, follower, follower].map(|node| cluster.client(node));
 
     // The follower does not have the job yet, so the pop waits at the barrier.
     cluster.link(follower).delay(Duration::from_secs(1));
@@ -44,7 +42,7 @@ fn a_leader_without_a_reachable_successor_tries_the_transfer_once() {
     let leader = cluster.leader();
     (1..3).for_each(|step| cluster.kill((leader + step) % 3));
     // The followers lag, so each transfer attempt times out.
-    Client::connect(cluster.nodes[leader].port).check(&[("SET k v", "-TIMEOUT not committed yet")]);
+    cluster.client(leader).check(&[("SET k v", "-TIMEOUT not committed yet")]);
     cluster.stop(leader);
     let log = cluster.log(leader);
     assert_eq!(log.matches("no follower took over leadership in time").count(), 1, "{log}");
@@ -54,7 +52,7 @@ fn a_leader_without_a_reachable_successor_tries_the_transfer_once() {
 fn a_paused_leader_drops_the_commands_of_clients_that_have_left() {
     let cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.leader();
-    let connect = |node: usize| Client::connect(cluster.nodes[node % 3].port);
+    let connect = |node: usize| cluster.client(node % 3);
     let [mut leaving, mut staying] = [connect(leader), connect(leader)];
     leaving.check(&[("PING", "+PONG")]);
     staying.check(&[("PING", "+PONG")]);
@@ -81,7 +79,7 @@ fn a_paused_leader_drops_the_commands_of_clients_that_have_left() {
 #[test]
 fn a_client_that_closes_its_sending_side_is_served() {
     let cluster = Cluster::start(&[Embedded]);
-    let mut client = Client::connect(cluster.nodes[0].port);
+    let mut client = cluster.client(0);
     client.check(&[("INCR jobs", ":1")]);
     // A brief pause, so that the command and the end of the stream arrive together.
     cluster.signal(0, Signal::SIGSTOP);

@@ -11,9 +11,8 @@ use redis::{Connection, RedisResult};
 use tests::ask::{ask, connect, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
+use tests::env::number;
 use tests::stop_guard::StopGuard;
-
-use super::rounds;
 
 /// The producer and the counters use this node, which stays up.
 const SURVIVOR: usize = 0;
@@ -101,10 +100,10 @@ fn run(
 #[ignore = "make test-all: load"]
 fn a_killed_leader_is_a_pause_for_the_clients_of_a_follower() {
     engine::on_each(|engine| {
-        run(Cluster::start_shipped(&[engine; 3], &[]), SURVIVOR, rounds("FAULTS", 4), |cluster, progress| {
+        run(Cluster::start_shipped(&[engine; 3], &[]), SURVIVOR, number("FAULTS", 4), |cluster, progress| {
             let leader = cluster.leader_other_than(SURVIVOR);
             // Otherwise each restart replays the log of all rounds so far.
-            ask::<()>(&mut cluster.connect(leader), "RAFT.SNAPSHOT CREATE").unwrap();
+            cluster.run(leader, "RAFT.SNAPSHOT CREATE");
             progress();
             cluster.kill(leader);
             progress();
@@ -117,15 +116,14 @@ fn a_killed_leader_is_a_pause_for_the_clients_of_a_follower() {
 #[ignore = "make test-all: load"]
 fn a_graceful_restart_of_the_consumers_node_loses_no_job() {
     let mut as_leader = false;
-    run(Cluster::start_shipped(&[Engine::Embedded; 3], &[]), 1, rounds("FAULTS", 12), |cluster, progress| {
+    run(Cluster::start_shipped(&[Engine::Embedded; 3], &[]), 1, number("FAULTS", 12), |cluster, progress| {
         progress();
         as_leader = !as_leader;
         if cluster.leader() != 1 && as_leader {
-            ask::<()>(&mut cluster.connect(1), "RAFT.TIMEOUT_NOW").unwrap();
+            cluster.run(1, "RAFT.TIMEOUT_NOW");
             progress();
         }
-        cluster.stop(1);
-        cluster.launch(1);
+        cluster.restart(1);
     });
 }
 
@@ -134,7 +132,7 @@ fn a_graceful_restart_of_the_consumers_node_loses_no_job() {
 fn a_deposed_leader_of_five_resolves_its_own_entries() {
     run(Cluster::start_shipped(&[Engine::Embedded; 5], &[]), SURVIVOR, 3, |cluster, progress| {
         if cluster.leader() != SURVIVOR {
-            ask::<()>(&mut cluster.connect(SURVIVOR), "RAFT.TIMEOUT_NOW").unwrap();
+            cluster.run(SURVIVOR, "RAFT.TIMEOUT_NOW");
         }
         progress();
         cluster.signal(SURVIVOR, Signal::SIGSTOP);
@@ -149,7 +147,6 @@ fn a_deposed_leader_of_five_resolves_its_own_entries() {
 #[ignore = "make test-all: load"]
 fn lost_replies_from_a_healthy_leader_apply_nothing_twice() {
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
-    cluster.wait_for_newest_version();
     run(cluster, SURVIVOR, 3, |cluster, progress| {
         let leader = cluster.leader_other_than(SURVIVOR);
         // The follower learns of commits late, so it resends what the leader has applied.

@@ -10,8 +10,3 @@ mod minority;
 mod routing;
 mod sentinel;
 mod sharding;
-
-/// A number of repetitions, which `make failover` raises through the environment.
-fn rounds(variable: &str, default: usize) -> usize {
-    std::env::var(variable).map_or(default, |rounds| rounds.parse().expect("a number of rounds"))
-}

@@ -11,7 +11,6 @@ use tests::solo::is_closed;
 #[ignore = "make test-all: slow"]
 fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_clients() {
     let cluster = Cluster::start_linked(&[Embedded; 3], &[]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let port = cluster.nodes[leader].port;
     let waiting = ["BLPOP k 0", "XREAD BLOCK 0 STREAMS s $", "SUBSCRIBE c"].map(|line| {
@@ -46,15 +45,14 @@ fn a_follower_that_reaches_only_its_leader_among_five_has_no_majority() {
     let mut cluster = Cluster::start(&[Embedded; 5]);
     let leader = cluster.leader();
     (2..5).for_each(|step| cluster.kill((leader + step) % 5));
-    Client::connect(cluster.nodes[(leader + 1) % 5].port)
-        .await_info("replication", "master_link_status:down");
+    cluster.client((leader + 1) % 5).await_info("replication", "master_link_status:down");
 }
 
 #[test]
 fn retryable_replies_distinguish_rejected_from_unknown_and_an_undelivered_job_is_requeued() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let leader = cluster.leader();
-    let connect = || Client::connect(cluster.nodes[leader].port);
+    let connect = || cluster.client(leader);
     let signal_others = |signal| (1..3).for_each(|step| cluster.signal((leader + step) % 3, signal));
     let [mut consumer, mut idle, mut caching] = [connect(), connect(), connect()];
     caching.check(&[("CLIENT TRACKING ON", "+OK")]);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use redis::{Connection, Value};
-use tests::ask::{ask, text_of};
+use tests::ask::{ask, retry, text_of};
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::ports;
@@ -28,18 +28,13 @@ fn error_of(connection: &mut Connection, line: &str) -> String {
 
 /// Waits until every node knows every member's client address.
 fn wait_for_addresses(cluster: &Cluster) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     let expected: Vec<String> = cluster.ports().iter().map(|port| format!("127.0.0.1:{port}")).collect();
     for index in 0..cluster.nodes.len() {
-        loop {
+        retry("the addresses", || {
             let members = cluster.members(index).unwrap_or_default();
             let told: Vec<String> = members.into_iter().map(|member| member.resp).collect();
-            if told == expected {
-                break;
-            }
-            assert!(Instant::now() < deadline, "node {}: {told:?}\n{}", index + 1, cluster.log(index));
-            sleep(Duration::from_millis(20));
-        }
+            if told == expected { Ok(()) } else { Err(told) }
+        });
     }
 }
 
@@ -52,7 +47,6 @@ fn names(cluster: &Cluster) -> Vec<String> {
 fn commands_are_forwarded_or_redirected_according_to_the_routing_mode() {
     for routing in ["forward", "auto", "redirect"] {
         let cluster = Cluster::start_with(&THREE, &[("cluster.routing", routing)]);
-        wait_for_addresses(&cluster);
         let leader = cluster.leader();
         let follower = (leader + 1) % 3;
         let mut at_follower = cluster.connect(follower);
@@ -103,7 +97,6 @@ fn commands_are_forwarded_or_redirected_according_to_the_routing_mode() {
 fn a_forwarded_client_sees_latency_but_no_error_during_a_failover() {
     for (routing, is_aware) in [("auto", false), ("redirect", true)] {
         let mut cluster = Cluster::start_with(&THREE, &[("cluster.routing", routing)]);
-        wait_for_addresses(&cluster);
         let leader = cluster.leader();
         let follower = (leader + 1) % 3;
         let mut connection = cluster.connect(follower);
@@ -146,15 +139,13 @@ fn a_forwarded_client_sees_latency_but_no_error_during_a_failover() {
 #[test]
 fn without_a_majority_a_command_waits_and_is_rejected() {
     let mut cluster = Cluster::start_with(&THREE, &[("raft.request_timeout", "1s")]);
-    wait_for_addresses(&cluster);
     let leader = cluster.leader();
     let survivor = (leader + 1) % 3;
     let mut connection = cluster.connect(survivor);
     let () = ask(&mut connection, "CLUSTER SLOTS").unwrap();
     cluster.kill(leader);
     cluster.kill((leader + 2) % 3);
-    tests::raw::Client::connect(cluster.nodes[survivor].port)
-        .await_info("replication", "master_link_status:down");
+    cluster.client(survivor).await_info("replication", "master_link_status:down");
     let began = Instant::now();
     assert_eq!(error_of(&mut connection, "SET k v"), "CLUSTERDOWN No raft leader");
     assert!(began.elapsed() > Duration::from_millis(900), "{:?}", began.elapsed());
@@ -169,7 +160,6 @@ fn without_a_majority_a_command_waits_and_is_rejected() {
 #[test]
 fn every_cluster_command_replies_as_in_redis() {
     let cluster = Cluster::start(&THREE);
-    wait_for_addresses(&cluster);
     let leader = cluster.leader();
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let names = names(&cluster);
@@ -312,7 +302,6 @@ fn counts_keys(cluster: &Cluster, leader: usize) {
 #[test]
 fn a_failed_node_is_flagged_and_omitted_from_the_slot_map() {
     let mut cluster = Cluster::start(&THREE);
-    wait_for_addresses(&cluster);
     let leader = cluster.leader();
     let (gone, paused) = ((leader + 1) % 3, leader);
     let names = names(&cluster);
@@ -339,14 +328,13 @@ fn a_failed_node_is_flagged_and_omitted_from_the_slot_map() {
 #[test]
 fn a_node_changes_its_addresses_without_reconfiguring_its_peers() {
     let mut cluster = Cluster::start(&THREE);
-    wait_for_addresses(&cluster);
     let moving = (cluster.leader() + 1) % 3;
     let name = names(&cluster)[moving].clone();
     cluster.stop(moving);
     // The other nodes are neither restarted nor reconfigured.
     cluster.nodes[moving].port = ports::free();
     cluster.nodes[moving].raft_port = ports::free();
-    let () = ask(&mut cluster.connect((moving + 1) % 3), "SET before v").unwrap();
+    cluster.run((moving + 1) % 3, "SET before v");
     cluster.launch(moving);
     cluster.leader();
     wait_for_addresses(&cluster);
@@ -361,8 +349,7 @@ fn a_node_changes_its_addresses_without_reconfiguring_its_peers() {
 #[test]
 fn nodes_whose_addresses_have_all_changed_at_once_find_each_other() {
     let mut cluster = Cluster::start(&THREE);
-    wait_for_addresses(&cluster);
-    let () = ask(&mut cluster.connect(0), "SET before v").unwrap();
+    cluster.run(0, "SET before v");
     for index in 0..3 {
         cluster.stop(index);
         cluster.nodes[index].port = ports::free();
@@ -370,7 +357,7 @@ fn nodes_whose_addresses_have_all_changed_at_once_find_each_other() {
     }
     cluster.launch_all();
     wait_for_addresses(&cluster);
-    assert_eq!(ask::<String>(&mut cluster.connect(2), "GET before").unwrap(), "v");
+    assert_eq!(cluster.get(2, "before").unwrap(), "v");
     cluster.assert_equal_digests();
 }
 
@@ -386,10 +373,10 @@ fn nodes_started_in_any_order_form_one_cluster() {
         let leader = cluster.leader();
         let ids: Vec<String> = (0..3).map(|index| cluster.status(index).unwrap().cluster_id).collect();
         assert!(!ids[0].is_empty() && ids.iter().all(|id| *id == ids[0]), "{order:?}: {ids:?}");
-        let () = ask(&mut cluster.connect(leader), "SET k v").unwrap();
+        cluster.run(leader, "SET k v");
         for index in 0..3 {
             assert_eq!(cluster.members(index).unwrap().len(), 3);
-            assert_eq!(ask::<String>(&mut cluster.connect(index), "GET k").unwrap(), "v", "{order:?}");
+            assert_eq!(cluster.get(index, "k").unwrap(), "v", "{order:?}");
         }
         wait_for_addresses(&cluster);
         cluster.assert_equal_digests();

@@ -34,8 +34,7 @@ fn with_listeners(cluster: &mut Cluster) -> Vec<u16> {
 fn both_ports_describe_the_cluster_and_announce_a_new_leader() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
     let (listeners, ports) = (with_listeners(&mut cluster), cluster.ports());
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     for (entrances, is_killed) in [(&ports, true), (&listeners, false)] {
         let old = cluster.leader_other_than(0);
         // A leader that shuts down tells its own subscribers first.
@@ -126,7 +125,7 @@ fn a_node_without_a_cluster_names_itself() {
 #[test]
 fn a_member_can_present_itself_as_a_standalone_redis() {
     let cluster = Cluster::start_with(&[Embedded; 3], &[("listen.redis_mode", "standalone")]);
-    let mut client = Client::connect(cluster.nodes[(cluster.leader() + 1) % 3].port);
+    let mut client = cluster.client((cluster.leader() + 1) % 3);
     let info = client.ask("INFO");
     assert!(info.contains("redis_mode:standalone") && info.contains("cluster_enabled:0"), "{info}");
     client.check(&[
@@ -143,7 +142,6 @@ fn every_discovery_reply_agrees_on_the_roles() {
             &[Embedded; 3],
             &[("listen.followers_as_replicas", &shows_replicas.to_string())],
         );
-        cluster.wait_for_newest_version();
         let leader = cluster.nodes[cluster.leader()].port;
         let replicas: BTreeSet<u16> =
             cluster.ports().into_iter().filter(|port| shows_replicas && *port != leader).collect();
@@ -187,7 +185,7 @@ fn each_sentinel_client_reads_from_a_follower() {
     wait_for("the replicas", || listed_ports(leader, "SENTINEL REPLICAS mymaster").len() == 2);
     let expected: Vec<String> =
         cluster.ports().iter().filter(|port| **port != leader).map(|port| format!("{port} v")).collect();
-    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let python = tests::env::python();
     for (program, extension) in [("php", "php"), (&python, "py"), ("node", "cjs"), ("ruby", "rb")] {
         let script = format!("{}/apps/sentinel/replica.{extension}", env!("CARGO_MANIFEST_DIR"));
         let output = tests::process::run(program, &[&script, &leader.to_string()]).unwrap();

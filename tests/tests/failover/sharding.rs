@@ -24,10 +24,8 @@ fn connect(port: u16) -> Client {
 
 /// A group, and its HAProxy with the port.
 fn start_group() -> (Cluster, u16, Parent) {
-    let mut cluster =
-        Cluster::prepare_beside_others(&[Engine::Embedded; 3], &[]).with_shipped_config(PASSWORD);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    let cluster =
+        Cluster::prepare_beside_others(&[Engine::Embedded; 3], &[]).with_shipped_config(PASSWORD).formed();
     let (nodes, port) = (cluster.ports().into_iter().map(|port| format!("127.0.0.1:{port}")), ports::free());
     let balancer = haproxy(&cluster, &Vec::from_iter(nodes), &format!("127.0.0.1:{port}"));
     connect(port);

@@ -41,8 +41,7 @@ fn the_error_rate_holds_and_no_item_is_lost_across_scaling_and_a_restart() {
         count(port, "BF.MADD", "seen", &added[..5000]);
         Client::connect(port).check(&[("SAVE", "+OK")]);
         count(port, "BF.MADD", "seen", &added[5000..]);
-        cluster.kill(0);
-        cluster.launch(0);
+        cluster.crash_and_restart(0);
         cluster.leader();
         cluster.settle();
         Client::connect(port).check(&[("BF.INFO seen FILTERS", "[:4]"), ("COPY seen copy", ":1")]);
@@ -50,8 +49,7 @@ fn the_error_rate_holds_and_no_item_is_lost_across_scaling_and_a_restart() {
         // Four full sub-filters have an error rate of 0.94%. The bounds are three standard deviations.
         let wrong = count(port, "BF.MEXISTS", "seen", others);
         assert!((146..=229).contains(&wrong), "{wrong} false positives of {}", others.len());
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -176,8 +174,7 @@ fn another_cluster_follows_the_types_of_both_redis_and_valkey() {
     ];
     engine::on_each(|engine| {
         let ((_source, from), mut other) = (start(&[engine]), Cluster::prepare_beside_others(&[engine], &[]));
-        other.launch_all();
-        other.wait_for_newest_version();
+        other.form();
         let to = other.nodes[0].port;
         let [mut source, mut target] = [from, to].map(Client::connect);
         for phase in ["snapshot", "stream"] {

@@ -169,7 +169,7 @@ fn a_full_disk_blocks_no_client_and_queued_records_are_written_later() {
     symlink("/dev/full", &audit).unwrap();
     cluster.launch_all();
     let mut connection = cluster.connect(0);
-    wait_for("the failure to be logged", || cluster.log(0).contains("the audit log cannot be written"));
+    cluster.wait_for_log(0, "the audit log cannot be written");
     let began = Instant::now();
     for clients in 100..110 {
         let () = ask(&mut connection, &format!("CONFIG SET maxclients {clients}")).unwrap();
@@ -182,7 +182,7 @@ fn a_full_disk_blocks_no_client_and_queued_records_are_written_later() {
     fs::remove_file(&audit).unwrap();
     wait_for("what waited to be written", || outcomes(&audit, "change", "CONFIG SET maxclients").len() == 20);
     assert_eq!(outcomes(&audit, "node", "the node starts"), ["begun"]);
-    wait_for("the node to say so", || cluster.log(0).contains("the audit log is writable again"));
+    cluster.wait_for_log(0, "the audit log is writable again");
 }
 
 #[test]

@@ -2,13 +2,11 @@
 
 use std::collections::HashMap;
 use std::io::Write as _;
-use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use tests::ask::wait_for;
-use tests::ports;
+use tests::differential::server::RedisServer;
 use tests::raw::{Client, encode};
 use tests::solo::{Solo, is_closed};
 
@@ -180,29 +178,6 @@ fn maxmemory_clients_is_set_as_in_redis() {
     ]);
 }
 
-/// A `redis-server` on a port, killed when this is dropped.
-struct Redis(Child, u16);
-
-impl Redis {
-    fn start() -> Self {
-        let port = ports::free();
-        let process = Command::new("redis-server")
-            .args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"])
-            .stdout(Stdio::null())
-            .spawn()
-            .expect("redis-server is to be installed: `make deps` does it");
-        wait_for("redis-server", || TcpStream::connect(("127.0.0.1", port)).is_ok());
-        Self(process, port)
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// A connection state: the bytes that produce it, and the fields that must match on both servers.
 struct State {
     name: &'static str,
@@ -253,10 +228,10 @@ fn look(port: u16, state: &State) -> HashMap<String, String> {
 #[test]
 #[ignore = "make test-all: load"]
 fn client_list_fields_match_redis() {
-    let redis = Redis::start();
+    let redis = RedisServer::start_with_port();
     let node = Solo::start(&[]);
     for state in states() {
-        let (theirs, ours) = (look(redis.1, &state), look(node.port, &state));
+        let (theirs, ours) = (look(redis.port(), &state), look(node.port, &state));
         for name in state.same {
             assert_eq!(
                 ours[*name], theirs[*name],
@@ -266,7 +241,7 @@ fn client_list_fields_match_redis() {
         }
     }
     // The fields of the calling connection itself.
-    let (mut at_redis, mut at_node) = (Client::connect(redis.1), node.client());
+    let (mut at_redis, mut at_node) = (Client::connect(redis.port()), node.client());
     let (redis_id, node_id) = (id(&mut at_redis), id(&mut at_node));
     let theirs = fields(&at_redis.ask("CLIENT LIST"), &redis_id);
     let mut ours = fields(&at_node.ask("CLIENT LIST"), &node_id);
@@ -290,9 +265,9 @@ fn client_list_fields_match_redis() {
 #[test]
 #[ignore = "make test-all: load"]
 fn client_list_shows_pending_output_until_it_is_read() {
-    let redis = Redis::start();
+    let redis = RedisServer::start_with_port();
     let node = Solo::start(&[]);
-    for port in [redis.1, node.port] {
+    for port in [redis.port(), node.port] {
         let (mut slow, mut observer) = (Client::connect(port), Client::connect(port));
         let id = id(&mut slow);
         slow.call(&[b"SET", b"big", &vec![b'x'; 50_000]]);

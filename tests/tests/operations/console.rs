@@ -15,14 +15,8 @@ use tests::http::{self, Answer};
 fn start(nodes: usize, settings: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::prepare(&vec![Embedded; nodes], settings).with_http();
     cluster.launch_all();
-    (0..nodes).for_each(|index| wait_until_ready(&cluster, index));
+    (0..nodes).for_each(|index| cluster.wait_until_ready(index));
     cluster
-}
-
-fn wait_until_ready(cluster: &Cluster, index: usize) {
-    wait_for("readiness", || {
-        http::try_get(cluster.http(index), "/readyz").is_ok_and(|ready| ready.status == 200)
-    });
 }
 
 /// A request as the console sends it for `user:password`.
@@ -156,7 +150,7 @@ fn the_timeline_records_a_leader_kill_and_survives_a_restart() {
     let state = |state: &str| json!({ "event": "member_state", "member": old + 1, "state": state });
     wait_for("the death", || has_events(&cluster, watcher, &[state("dead")]));
     cluster.launch(old);
-    wait_until_ready(&cluster, old);
+    cluster.wait_until_ready(old);
     wait_for("the return", || has_events(&cluster, watcher, &[state("dead"), state("up")]));
     let started = json!({ "event": "started" });
     let both_runs = [started.clone(), elected.clone(), started, elected];
@@ -172,7 +166,6 @@ fn run_as(address: &str, login: &str, body: Value) -> (u16, Value) {
 #[ignore = "make test-all: slow"]
 fn a_new_password_applies_to_the_next_request() {
     let cluster = start(3, &[]);
-    cluster.wait_for_newest_version();
     let (mut client, mut other) = (cluster.connect(0), cluster.connect(1));
     ask::<()>(&mut client, "ACL SETUSER reader on >pw +get ~k").unwrap();
     ask::<()>(&mut other, "GET k").unwrap();
@@ -198,7 +191,6 @@ fn commands_run_with_the_permissions_of_their_user_and_are_audited_without_value
     let directory = tempfile::tempdir().unwrap();
     let audit = directory.path().join("audit.log");
     let cluster = start(1, &[("audit.file", audit.to_str().unwrap())]);
-    cluster.wait_for_newest_version();
     let (address, mut client) = (cluster.http(0), cluster.connect(0));
     let body = r#"{"commands": ["SET k private-value"], "confirmed": true}"#;
     for header in [("Host", "other.example"), ("Origin", "http://other.example")] {
@@ -246,7 +238,6 @@ fn commands_run_with_the_permissions_of_their_user_and_are_audited_without_value
 #[test]
 fn a_follower_runs_commands_with_binary_arguments_and_bounded_replies() {
     let cluster = start(3, &[("cluster.routing", "redirect")]);
-    cluster.wait_for_newest_version();
     let address = cluster.http((cluster.leader() + 1) % 3);
     let run = |database: u8, commands: Value| {
         run_as(address, ":", json!({ "commands": commands, "database": database, "confirmed": true }))

@@ -1,30 +1,21 @@
 //! `raft-proxy ctl`: output, changes and exit codes.
 
-use std::process::{Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
 
 use serde_json::Value;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
+use tests::cli::{succeeded, text};
+use tests::cluster::{Cluster, binary};
 use tests::engine::Engine::Embedded;
 use tests::history::Writers;
 
 fn ctl(port: u16, args: &[&str]) -> Output {
-    let mut command = Command::new(binary());
-    command.arg("ctl").args(["--addr", &format!("127.0.0.1:{port}")]).args(args);
-    command.stdin(Stdio::null()).output().unwrap()
-}
-
-fn text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
+    tests::cli::run(&[&["ctl", "--addr", &format!("127.0.0.1:{port}")], args].concat())
 }
 
 /// Runs `ctl`, which must succeed, and returns its output.
 fn shows(port: u16, args: &[&str]) -> String {
-    let output = ctl(port, args);
-    assert_eq!(output.status.code(), Some(0), "{args:?}: {}", text(&output));
-    String::from_utf8(output.stdout).unwrap()
+    succeeded(ctl(port, args))
 }
 
 fn json(port: u16, args: &[&str]) -> Value {
@@ -92,8 +83,7 @@ fn health_reports_an_unhealthy_node_or_cluster() {
 fn finalizing_fails_until_the_leader_is_upgraded() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
     cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(7));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     let leader = cluster.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         cluster.stop(index);
@@ -171,13 +161,7 @@ fn ctl_changes_membership_and_transfers_leadership() {
         let member = members.as_array().unwrap().iter().find(|member| member["id"] == id);
         member.map_or_else(|| "none".to_owned(), |member| member["membership"].as_str().unwrap().to_owned())
     };
-    let until = |id: u64, wanted: &str| {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while membership(0, id) != wanted {
-            assert!(Instant::now() < deadline, "node {id} is never {wanted}");
-            sleep(Duration::from_millis(50));
-        }
-    };
+    let until = |id: u64, wanted: &str| wait_for(wanted, || membership(0, id) == wanted);
     until(2, "voter");
     let added = json(port(1), &["add", "0", &raft(2)]);
     assert_eq!(added["id"], 3, "{added}");
@@ -203,12 +187,7 @@ fn ctl_changes_membership_and_transfers_leadership() {
 fn a_password_is_given_by_flag_or_environment() {
     let cluster = Cluster::start(&[Embedded]);
     let port = cluster.nodes[0].port;
-    let set = redis::cmd("CONFIG")
-        .arg("SET")
-        .arg("requirepass")
-        .arg("hunter2")
-        .query::<()>(&mut cluster.connect(0));
-    set.unwrap();
+    cluster.run(0, "CONFIG SET requirepass hunter2");
     fails(port, &["status"], 1, "NOAUTH");
     fails(port, &["status", "--password", "wrong"], 1, "WRONGPASS");
     shows(port, &["status", "--password", "hunter2"]);
@@ -243,9 +222,7 @@ fn every_surface_shows_the_same_conditions() {
         let directory = tempfile::tempdir().unwrap();
         let destination = directory.path().join("backups");
         let settings = [("backup.destination", destination.to_str().unwrap()), ("backup.interval", "2s")];
-        let mut cluster = Cluster::prepare(&[engine; 3], &settings).with_http();
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        let cluster = Cluster::prepare(&[engine; 3], &settings).with_http().formed();
         let follower = (cluster.leader() + 1) % 3;
         let (port, get) =
             (cluster.nodes[follower].port, |path| tests::http::get(cluster.http(follower), path).body);

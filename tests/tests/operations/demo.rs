@@ -4,12 +4,10 @@ use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::Instant;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use tests::ask::ask;
-use tests::cluster::{WAIT_TIMEOUT, beside_tests, binary};
+use tests::ask::{ask, connect, wait_for};
+use tests::cli::stderr;
+use tests::cluster::{beside_tests, binary};
 use tests::engine::{self, Engine};
 use tests::process::Parent;
 
@@ -33,40 +31,30 @@ fn free_port() -> u16 {
         .expect("some ports are free")
 }
 
-fn connect(port: u16) -> redis::Connection {
-    redis::Client::open(format!("redis://127.0.0.1:{port}/")).unwrap().get_connection().unwrap()
-}
-
 #[test]
 fn a_demo_on_kiwis_writes_to_all_of_them_and_leaves_nothing_running() {
-    engine::on_each_kiwi(run_demo);
-}
-
-fn run_demo(engine: Engine) {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
-    let mut command = Command::new(binary());
-    command
-        .args(["demo", "--backend", "kiwi", "--port", &port.to_string(), "--kiwi-bin"])
-        .arg(kiwi_bin(engine));
-    command.arg("--dir").arg(dir.path()).stdout(Stdio::piped()).stdin(Stdio::null());
-    let mut demo = Parent(command.spawn().unwrap());
-    let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
-    let said: Vec<String> =
-        lines.by_ref().map(Result::unwrap).take_while(|line| !line.contains("Ctrl-C")).collect();
-    assert_eq!(said.iter().filter(|line| line.contains("its Kiwi")).count(), 3, "{said:?}");
-    let () = redis::cmd("SET").arg("greeting").arg("hello").query(&mut connect(port)).unwrap();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    for kiwi in port + 1000..port + 1003 {
-        let mut kiwi = connect(kiwi);
-        while redis::cmd("GET").arg("greeting").query::<Option<String>>(&mut kiwi).unwrap().is_none() {
-            assert!(Instant::now() < deadline);
+    engine::on_each_kiwi(|engine| {
+        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+        let mut command = Command::new(binary());
+        command
+            .args(["demo", "--backend", "kiwi", "--port", &port.to_string(), "--kiwi-bin"])
+            .arg(kiwi_bin(engine));
+        command.arg("--dir").arg(dir.path()).stdout(Stdio::piped()).stdin(Stdio::null());
+        let mut demo = Parent(command.spawn().unwrap());
+        let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
+        let said: Vec<String> =
+            lines.by_ref().map(Result::unwrap).take_while(|line| !line.contains("Ctrl-C")).collect();
+        assert_eq!(said.iter().filter(|line| line.contains("its Kiwi")).count(), 3, "{said:?}");
+        let () = redis::cmd("SET").arg("greeting").arg("hello").query(&mut connect(port)).unwrap();
+        for kiwi in port + 1000..port + 1003 {
+            let mut kiwi = connect(kiwi);
+            wait_for("the value", || ask::<Option<String>>(&mut kiwi, "GET greeting").unwrap().is_some());
         }
-    }
-    kill(Pid::from_raw(demo.0.id() as i32), Signal::SIGINT).unwrap();
-    assert!(demo.0.wait().unwrap().success());
-    for port in [port, port + 1, port + 2, port + 1000, port + 1001, port + 1002] {
-        assert!(TcpStream::connect(("127.0.0.1", port)).is_err(), "{port} is served still");
-    }
+        demo.interrupt();
+        for port in [port, port + 1, port + 2, port + 1000, port + 1001, port + 1002] {
+            assert!(TcpStream::connect(("127.0.0.1", port)).is_err(), "{port} is served still");
+        }
+    });
 }
 
 #[test]
@@ -75,7 +63,7 @@ fn a_demo_reports_missing_options_and_kiwi_startup_failures() {
         let mut command = Command::new(binary());
         command.args(["demo", "--port", &free_port().to_string()]).args(args).env("PATH", "/nowhere");
         let output = command.stdin(Stdio::null()).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+        (output.status.code(), stderr(&output))
     };
     let (code, said) = run(&["--backend", "kiwi"]);
     assert!(code == Some(64) && said.contains("--kiwi-bin PATH"), "{code:?} {said}");
@@ -102,6 +90,5 @@ fn a_demo_runs_on_a_registered_storage() {
     assert_eq!(ask(&mut connect(port), "INCR n"), Ok(1));
     assert_eq!(ask(&mut connect(port + 2), "GET n"), Ok(1));
     assert_eq!(ask::<Vec<String>>(&mut connect(port), "CONFIG GET storage.kind").unwrap()[1], "redb");
-    kill(Pid::from_raw(demo.0.id() as i32), Signal::SIGINT).unwrap();
-    assert!(demo.0.wait().unwrap().success());
+    demo.interrupt();
 }

@@ -6,6 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tests::ask::wait_for;
+use tests::cli::stderr;
 use tests::cluster::binary;
 use tests::http;
 use tests::raw::Client;
@@ -162,7 +163,7 @@ fn an_administrator_can_connect_when_all_client_slots_are_taken() {
     let _held = take_all_places(&node, 40);
     let address = format!("127.0.0.1:{}", node.port);
     let status = Command::new(binary()).args(["status", "--addr", &address, "--json"]).output().unwrap();
-    assert!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
+    assert!(status.status.success(), "{}", stderr(&status));
     let mut administrator = node.client();
     assert!(administrator.ask("CLIENT LIST").contains(" cmd=exists "));
     let mut application = node.client();

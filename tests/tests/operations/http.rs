@@ -7,23 +7,14 @@ use std::time::{Duration, Instant};
 
 use raft_proxy::metrics::catalog::{CATALOG, Kind, Scope};
 use serde_json::json;
+use tests::ask::{retry, wait_for, wait_for_some};
 use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::history::Writers;
 use tests::http::{self, Answer};
 
 fn start(engines: &[Engine], settings: &[(&str, &str)]) -> Cluster {
-    let mut cluster = Cluster::prepare(engines, settings).with_http();
-    cluster.launch_all();
-    cluster
-}
-
-fn wait_until_ready(cluster: &Cluster, index: usize) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !http::try_get(cluster.http(index), "/readyz").is_ok_and(|answer| answer.status == 200) {
-        assert!(Instant::now() < deadline, "{}", cluster.log(index));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    Cluster::prepare(engines, settings).with_http().formed()
 }
 
 fn lines(answer: &Answer) -> Vec<&str> {
@@ -47,14 +38,8 @@ fn probes_distinguish_a_serving_node_from_one_without_a_majority() {
 
     cluster.kill(0);
     cluster.kill(1);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let unready = loop {
-        let answer = http::get(cluster.http(2), "/readyz");
-        if answer.status == 503 {
-            break answer;
-        }
-        assert!(Instant::now() < deadline, "{answer:?}");
-    };
+    let probe = || http::get(cluster.http(2), "/readyz");
+    let unready = wait_for_some("a failing probe", || Some(probe()).filter(|answer| answer.status == 503));
     assert!(lines(&unready).contains(&"[+]storage ok"), "{unready:?}");
     let failed = |line: &&&str| line.starts_with("[-]linearizable_read failed: ");
     assert_eq!(lines(&unready).iter().filter(failed).count(), 1, "{unready:?}");
@@ -76,11 +61,7 @@ fn probes_distinguish_a_serving_node_from_one_without_a_majority() {
 fn a_node_that_waits_for_its_peers_is_live_but_not_ready() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http();
     cluster.launch(0);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while http::try_get(cluster.http(0), "/livez").is_err() {
-        assert!(Instant::now() < deadline, "{}", cluster.log(0));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    retry("the HTTP port", || http::try_get(cluster.http(0), "/livez"));
     assert_eq!(http::get(cluster.http(0), "/livez").status, 200);
     let ready = http::get(cluster.http(0), "/readyz");
     assert_eq!((ready.status, lines(&ready)[0]), (503, "[-]started failed: it waits for the other members"));
@@ -175,7 +156,7 @@ fn authorized_users_change_membership_and_the_log_level() {
     let new = cluster.add(Engine::Embedded);
     let mut cluster = cluster.with_http();
     (0..3).for_each(|index| cluster.launch(index));
-    (0..2).for_each(|index| wait_until_ready(&cluster, index));
+    (0..2).for_each(|index| cluster.wait_until_ready(index));
     let address = cluster.http(0);
     let token = [("Authorization", "Bearer pw")];
     let raft = format!("127.0.0.1:{}", cluster.nodes[new].raft_port);
@@ -224,7 +205,7 @@ fn no_secret_is_shown() {
     let settings = [("listen.password", "a-password-of-the-tests"), ("raft.keep_entries", "77")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &settings).with_http();
     cluster.launch(0);
-    wait_until_ready(&cluster, 0);
+    cluster.wait_until_ready(0);
     let config = http::get(cluster.http(0), "/config");
     let shown = config.json();
     assert_eq!(shown["listen"]["password"], json!("(secret)"));
@@ -296,23 +277,16 @@ fn check_catalog(engine: Engine) {
     cluster.kill(away);
     let before = cluster.status(leader).unwrap().last_log;
     let mut client = cluster.connect(leader);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while cluster.status(leader).unwrap().purged <= before {
-        let () = redis::cmd("SET").arg("k").arg("v".repeat(16 * 1024)).query(&mut client).unwrap();
-        assert!(Instant::now() < deadline, "the log is not purged");
-    }
+    wait_for("the purge", || {
+        redis::cmd("SET").arg("k").arg("v".repeat(16 * 1024)).exec(&mut client).unwrap();
+        cluster.status(leader).unwrap().purged > before
+    });
     cluster.launch(away);
     cluster.leader();
-    while cluster.status(away).unwrap().snapshot <= before {
-        assert!(Instant::now() < deadline, "it did not come by snapshot\n{}", cluster.log(away));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    cluster.wait_for_status(away, "the snapshot", |status| status.snapshot > before);
     // A key expires, and the leader removes it.
     let () = redis::cmd("SET").arg("due").arg(1).arg("PX").arg(1).query(&mut client).unwrap();
-    while redis::cmd("DBSIZE").query::<u64>(&mut client).unwrap() > 1 {
-        assert!(Instant::now() < deadline, "it is never removed");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_for("the removal", || redis::cmd("DBSIZE").query::<u64>(&mut client).unwrap() <= 1);
     let wrong: redis::RedisResult<()> = redis::cmd("LPUSH").arg("k").arg("x").query(&mut client);
     assert!(wrong.is_err());
     let _: String = redis::cmd("GET").arg("k").query(&mut client).unwrap();
@@ -438,11 +412,7 @@ fn metrics_move_under_load() {
         .filter_map(|kind| alone.values.get(&format!("raft_proxy_error_replies_total{{kind=\"{kind}\"}}")))
         .sum();
     assert!(told >= 1.0);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while Scrape::of(cluster.http(follower)).value("raft_proxy_has_quorum") != 0.0 {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_for("no quorum", || Scrape::of(cluster.http(follower)).value("raft_proxy_has_quorum") == 0.0);
 }
 
 #[test]
@@ -455,7 +425,7 @@ fn a_performance_summary_is_logged_periodically() {
     writers.wait_for(500);
     let reports = || cluster.log(leader).matches(r#""message":"performance""#).count();
     let before = reports();
-    tests::ask::wait_for("two more reports", || reports() >= before + 2);
+    wait_for("two more reports", || reports() >= before + 2);
     writers.finish();
     let log = cluster.log(leader);
     let lines: Vec<serde_json::Value> =
@@ -478,7 +448,7 @@ fn readiness_with_a_timeout_waits_for_a_node_that_is_starting() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 2], &[]).with_http();
     cluster.launch(0);
     let address = cluster.http(0).to_owned();
-    tests::ask::wait_for("the HTTP port", || TcpStream::connect(&address).is_ok());
+    wait_for("the HTTP port", || TcpStream::connect(&address).is_ok());
     assert_eq!(http::get(&address, "/readyz?exclude=started").status, 503);
     let began = Instant::now();
     assert_eq!(http::get(&address, "/readyz?timeout=500ms").status, 503);

@@ -5,6 +5,7 @@ use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
 use tests::ask::{ask, connect, wait_for};
+use tests::cli::assert_exits;
 use tests::cluster::{Cluster, binary};
 use tests::engine::Engine::Embedded;
 
@@ -39,7 +40,7 @@ fn a_node_reports_readiness_before_the_other_members_are_started() {
     // A service manager that is gone does not keep the node from starting.
     sockets.clear();
     cluster.launch(0);
-    wait_for("a warning", || cluster.log(0).contains("cannot notify the service manager"));
+    cluster.wait_for_log(0, "cannot notify the service manager");
     assert_eq!(ask::<String>(&mut cluster.connect(0), "PING").unwrap(), "PONG");
 }
 
@@ -76,6 +77,5 @@ fn man_pages_describe_the_commands_and_no_secret_of_the_environment() {
     assert!(status.contains(r"\-\-password") && !status.contains("hunter2"), "{status}");
 
     let refused = generate("man1/raft-proxy.1");
-    assert_eq!(refused.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("man1/raft-proxy.1"), "{refused:?}");
+    assert_exits(&refused, 1, "man1/raft-proxy.1");
 }

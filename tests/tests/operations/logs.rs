@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 use redis::Connection;
 use serde_json::Value;
 use tests::ask::wait_for;
+use tests::cli::stderr;
 use tests::cluster::{Cluster, SECRET};
 use tests::engine::Engine::Embedded;
 use tests::history::Writers;
@@ -135,7 +136,7 @@ fn levels_change_by_target_while_the_node_runs() {
     config_set(&mut connection, "raft.keep_entries", "7");
     config_set(&mut connection, "log.level", "off,raft_proxy=info");
     config_set(&mut connection, "raft.keep_entries", "8");
-    wait_for("the lower level does not hold", || cluster.log(0).contains("raft.keep_entries = 8"));
+    cluster.wait_for_log(0, "raft.keep_entries = 8");
     assert!(!cluster.log(0).contains("raft.keep_entries = 7"), "{}", cluster.log(0));
     assert_eq!(told(&cluster), before + 2);
     let bad = redis::cmd("CONFIG").arg("SET").arg("log.level").arg("loud").query::<()>(&mut connection);
@@ -255,7 +256,7 @@ fn no_log_has_a_secret_in_it() {
     let mut stranger = cluster.command((leader + 1) % 3);
     stranger.env("RAFT_PROXY_CLUSTER_SECRET", "short");
     let refused = stranger.output().unwrap();
-    assert!(!String::from_utf8_lossy(&refused.stderr).contains("short"));
+    assert!(!stderr(&refused).contains("short"));
     cluster.signal(leader, Signal::SIGHUP);
     cluster.kill(leader);
     writers.wait_for(50);
@@ -286,8 +287,7 @@ fn debug_events_have_no_values_and_a_rolling_restart_logs_no_error() {
     }
     cluster.settle();
     for node in 0..3 {
-        cluster.stop(node);
-        cluster.launch(node);
+        cluster.restart(node);
         wait_for("the node to serve", || {
             redis::cmd("GET").arg("key").exec(&mut cluster.connect(node)).is_ok()
         });

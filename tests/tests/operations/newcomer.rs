@@ -3,26 +3,17 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use redis::RedisResult;
 use serde_json::Value;
 use tests::ask::{ask, text_of, wait_for, words};
+use tests::cli::{assert_exits, run, stderr, succeeded};
 use tests::cluster::{Cluster, SECRET, binary};
 use tests::engine::Engine::{Embedded, StandIn};
 use tests::ports;
 use tests::process::Parent;
-
-fn run(args: &[&str]) -> Output {
-    Command::new(binary()).args(args).stdin(Stdio::null()).output().unwrap()
-}
-
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
 
 fn error_of<T: std::fmt::Debug>(result: RedisResult<T>) -> String {
     text_of(&result.unwrap_err())
@@ -30,9 +21,7 @@ fn error_of<T: std::fmt::Debug>(result: RedisResult<T>) -> String {
 
 /// The value of an INFO field.
 fn info(cluster: &Cluster, index: usize, name: &str) -> String {
-    let text: String = ask(&mut cluster.connect(index), "INFO").unwrap();
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    line.unwrap_or_else(|| panic!("INFO has no {name}: {text}")).to_owned()
+    ask::<redis::InfoDict>(&mut cluster.connect(index), "INFO").unwrap().get(name).expect(name)
 }
 
 #[test]
@@ -54,10 +43,9 @@ fn a_node_started_without_its_peers_responds_and_fails_fast() {
     let slots: Vec<String> = ask(&mut connection, "CLUSTER SLOTS").unwrap();
     assert!(slots.is_empty(), "{slots:?}");
     let began = Instant::now();
-    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let address = cluster.address(0);
     let status = run(&["status", "--addr", &address]);
-    assert_eq!(status.status.code(), Some(2), "{}", said(&status));
-    assert!(said(&status).contains("there is no leader: node 1 is starting"), "{}", said(&status));
+    assert_exits(&status, 2, "there is no leader: node 1 is starting");
     let table = String::from_utf8_lossy(&status.stdout).into_owned();
     assert!(table.contains("starting") && table.contains("unreachable"), "{table}");
     assert!(began.elapsed() < Duration::from_secs(3));
@@ -66,7 +54,7 @@ fn a_node_started_without_its_peers_responds_and_fails_fast() {
     cluster.stop(0);
     assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
     cluster.launch_all();
-    let () = ask(&mut cluster.connect(0), "SET k v").unwrap();
+    cluster.run(0, "SET k v");
     assert_eq!(info(&cluster, 0, "raft_state"), "up");
     assert!(run(&["status", "--addr", &address]).status.success());
 }
@@ -107,16 +95,13 @@ fn nodes_added_by_init_and_join_redirect_without_a_restart() {
         cluster.add(Embedded);
         cluster.launch(index);
     }
-    let () = ask(&mut cluster.connect(0), "RAFT.CLUSTER INIT").unwrap();
+    cluster.run(0, "RAFT.CLUSTER INIT");
     let seed = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
-    let () = ask(&mut cluster.connect(1), &seed).unwrap();
+    cluster.run(1, &seed);
     let mut follower = cluster.connect(1);
     let moved = format!("MOVED 12706 127.0.0.1:{}", cluster.nodes[0].port);
-    let mut answer = String::new();
     wait_for("the one that joined to redirect", || {
-        answer =
-            ask::<()>(&mut follower, "SET k1 v").map_or_else(|error| text_of(&error), |()| "OK".to_owned());
-        answer == moved
+        ask::<()>(&mut follower, "SET k1 v").is_err_and(|error| text_of(&error) == moved)
     });
     // CLUSTER SLOTS lists the leader immediately.
     let slots: String =
@@ -142,9 +127,9 @@ fn serve_without_a_configuration_prints_a_hint_and_creates_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(binary());
     let output = command.arg("serve").current_dir(dir.path()).stdin(Stdio::null()).output().unwrap();
-    assert_eq!(output.status.code(), Some(64), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(64), "{}", stderr(&output));
     for wanted in ["--config FILE", "--node-data-dir", "raft-proxy demo"] {
-        assert!(said(&output).contains(wanted), "{}", said(&output));
+        assert!(stderr(&output).contains(wanted), "{}", stderr(&output));
     }
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }
@@ -154,9 +139,8 @@ fn a_misspelt_variable_is_refused_as_a_misspelt_key_is() {
     let mut command = Command::new(binary());
     command.arg("check").env("RAFT_PROXY_LISTEN_PASSWROD", "hunter2");
     let output = command.env("RAFT_PROXY_SERVICE_HOST", "10.0.0.1").output().unwrap();
-    assert_eq!(output.status.code(), Some(64), "{}", said(&output));
-    assert!(said(&output).contains("did you mean \"RAFT_PROXY_LISTEN_PASSWORD\"?"), "{}", said(&output));
-    assert!(!said(&output).contains("hunter2"));
+    assert_exits(&output, 64, "did you mean \"RAFT_PROXY_LISTEN_PASSWORD\"?");
+    assert!(!stderr(&output).contains("hunter2"));
 }
 
 #[test]
@@ -170,9 +154,9 @@ fn timeouts_are_reported_clearly_and_errors_honour_the_json_flag() {
         let output = run(&args);
         assert_eq!(output.status.code(), Some(1));
         let wanted = format!("timed out after 1s: {address} does not answer");
-        assert!(said(&output).contains(&wanted), "{}", said(&output));
+        assert!(stderr(&output).contains(&wanted), "{}", stderr(&output));
         assert!(began.elapsed() < Duration::from_secs(3));
-        assert!(!said(&output).contains("temporarily"), "{}", said(&output));
+        assert!(!stderr(&output).contains("temporarily"), "{}", stderr(&output));
     }
     let nobody = format!("127.0.0.1:{}", ports::free());
     for (args, code) in [
@@ -197,10 +181,10 @@ fn a_backup_to_standard_output_contains_exactly_the_snapshot() {
         let () = redis::cmd("SET").arg(number).arg("x".repeat(10_000)).query(&mut connection).unwrap();
     }
     ask::<String>(&mut connection, "RAFT.SESSION OPEN").unwrap();
-    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let address = cluster.address(0);
     let output = run(&["backup", "--from", &address, "-"]);
-    assert!(output.status.success(), "{}", said(&output));
-    assert!(said(&output).contains("keys"), "{}", said(&output));
+    assert!(output.status.success(), "{}", stderr(&output));
+    assert!(stderr(&output).contains("keys"), "{}", stderr(&output));
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
     std::fs::write(&file, &output.stdout).unwrap();
@@ -221,9 +205,9 @@ fn a_backup_to_standard_output_contains_exactly_the_snapshot() {
 #[test]
 fn corrupt_storage_is_moved_aside_and_rebuilt_at_start() {
     let mut cluster = Cluster::start(&[Embedded]);
-    let () = ask(&mut cluster.connect(0), "SET k v").unwrap();
+    cluster.run(0, "SET k v");
     cluster.stop(0);
-    let data = cluster.nodes[0].dir.join("data").join("data");
+    let data = cluster.data_dir(0).join("data");
     let generation = data.join("1");
     for entry in std::fs::read_dir(&generation).unwrap() {
         let path = entry.unwrap().path();
@@ -233,31 +217,21 @@ fn corrupt_storage_is_moved_aside_and_rebuilt_at_start() {
         }
     }
     cluster.launch_all();
-    assert_eq!(ask::<String>(&mut cluster.connect(0), "GET k").unwrap(), "v");
+    assert_eq!(cluster.get(0, "k").unwrap(), "v");
     let entries = std::fs::read_dir(data.parent().unwrap()).unwrap();
     let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     assert!(names.iter().any(|name| name.starts_with("corrupt-") && name.ends_with("-data")), "{names:?}");
 }
 
-/// A running demo.
-struct Demo(Parent);
-
-impl Demo {
-    /// Starts a demo, waits for its startup banner, and returns the banner's lines.
-    fn start(args: &[&str]) -> (Self, Vec<String>) {
-        let mut command = Command::new(binary());
-        command.arg("demo").args(args).stdout(Stdio::piped()).stdin(Stdio::null());
-        let mut child = command.spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        // Later output is not read.
-        let said = lines.take_while(|line| !line.contains("Ctrl-C")).collect();
-        (Self(Parent(child)), said)
-    }
-
-    fn stop(mut self) {
-        kill(Pid::from_raw(self.0.0.id() as i32), Signal::SIGINT).unwrap();
-        assert!(self.0.0.wait().unwrap().success());
-    }
+/// Starts a demo, waits for its startup banner, and returns the banner's lines.
+fn start_demo(args: &[&str]) -> (Parent, Vec<String>) {
+    let mut command = Command::new(binary());
+    command.arg("demo").args(args).stdout(Stdio::piped()).stdin(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    // Later output is not read.
+    let said = lines.take_while(|line| !line.contains("Ctrl-C")).collect();
+    (Parent(child), said)
 }
 
 fn demo_port() -> String {
@@ -270,18 +244,17 @@ fn a_conflicting_demo_is_rejected_and_leaves_the_directory_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let (first, port) = (demo_port(), demo_port());
-    let (demo, text) = Demo::start(&["--nodes", "1", "--port", &first, "--dir", path]);
+    let (demo, text) = start_demo(&["--nodes", "1", "--port", &first, "--dir", path]);
     assert!(text.iter().any(|line| line.starts_with("A cluster of 1 runs in")), "{text:?}");
     let config = || std::fs::read_to_string(dir.path().join("node1/cluster.conf")).unwrap();
     let before = config();
     let fails = |args: &[&str], reason: &str| {
         let output = run(&[&["demo", "--dir", path, "--port", &port], args].concat());
-        assert_eq!(output.status.code(), Some(64), "{args:?}: {}", said(&output));
-        assert!(said(&output).contains(reason), "{args:?}: {}", said(&output));
+        assert_exits(&output, 64, reason);
         assert_eq!(config(), before, "{args:?}");
     };
     fails(&["--nodes", "1"], "another demo runs in");
-    demo.stop();
+    demo.interrupt();
     fails(&["--nodes", "5"], "holds a cluster of 1, which --nodes 5 does not change");
     fails(&["--backend", "memory"], "whose storage is embedded, not memory");
     // A node that was started by hand.
@@ -290,9 +263,9 @@ fn a_conflicting_demo_is_rejected_and_leaves_the_directory_unchanged() {
     fails(&[], "node 1 of");
     drop(by_hand);
     // The demo resumes the existing cluster.
-    let (demo, text) = Demo::start(&["--port", &port, "--dir", path]);
+    let (demo, text) = start_demo(&["--port", &port, "--dir", path]);
     assert!(text.iter().any(|line| line.starts_with("A cluster of 1 runs in")), "{text:?}");
-    demo.stop();
+    demo.interrupt();
     assert_ne!(config(), before);
     assert!(!config().contains(SECRET));
 }
@@ -301,10 +274,7 @@ fn a_conflicting_demo_is_rejected_and_leaves_the_directory_unchanged() {
 fn check_warns_of_options_without_effect_and_short_help_is_short() {
     let dir = tempfile::tempdir().unwrap();
     let run = |args: &str| {
-        let mut command = std::process::Command::new(tests::cluster::binary());
-        let output = command.args(args.split_whitespace()).current_dir(&dir).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        succeeded(Command::new(binary()).args(args.split_whitespace()).current_dir(&dir).output().unwrap())
     };
     for (options, says) in [
         ("", "no configuration file"),

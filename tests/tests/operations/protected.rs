@@ -11,19 +11,12 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tests::ask::wait_for;
+use tests::cli::{run, text};
 use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
 use tests::netns::Network;
 use tests::ports;
-
-fn run(args: &[&str]) -> Output {
-    Command::new(binary()).args(args).stdin(Stdio::null()).output().unwrap()
-}
-
-fn text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
 
 /// A node in its own network namespace, so that the test is a remote client.
 struct RemoteNode {

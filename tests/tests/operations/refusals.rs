@@ -6,20 +6,13 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use tests::cli::{assert_exits, run, stderr};
 use tests::cluster::{Cluster, SECRET, binary};
-use tests::engine::{self, Engine};
+use tests::engine;
 use tests::kiwi::Kiwi;
-
-fn run(args: &[&str]) -> Output {
-    Command::new(binary()).args(args).stdin(Stdio::null()).output().unwrap()
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
 
 /// Every file below a directory with its content.
 fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -42,12 +35,7 @@ fn a_bad_configuration_names_file_line_and_key_and_exits_with_64() {
     std::fs::write(&path, "[node]\nid = 1\n\n[raft]\nheartbeat = \"1s\"\n").unwrap();
     for command in ["serve", "check"] {
         let output = run(&[command, "--config", path.to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(64), "{command}: {}", stderr(&output));
-        assert!(
-            stderr(&output).contains("cluster.conf:5: raft.heartbeat: unknown key"),
-            "{}",
-            stderr(&output)
-        );
+        assert_exits(&output, 64, "cluster.conf:5: raft.heartbeat: unknown key");
     }
     assert_eq!(content(dir.path()).len(), 1, "something was written");
 }
@@ -58,15 +46,9 @@ fn a_listen_address_in_use_is_reported_before_anything_is_written() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let data = dir.path().join("data");
-    let output = run(&[
-        "serve",
-        "--cluster-enabled",
-        "false",
-        "--listen-resp",
-        &address,
-        "--node-data-dir",
-        data.to_str().unwrap(),
-    ]);
+    let data_dir = data.to_str().unwrap();
+    let output =
+        run(&["serve", "--cluster-enabled", "false", "--listen-resp", &address, "--node-data-dir", data_dir]);
     assert_eq!(output.status.code(), Some(64));
     let wanted = format!("flag --listen-resp: listen.resp: cannot listen on {address}");
     assert!(stderr(&output).contains(&wanted), "{}", stderr(&output));
@@ -75,95 +57,79 @@ fn a_listen_address_in_use_is_reported_before_anything_is_written() {
 
 #[test]
 fn a_data_directory_of_another_node_is_refused_and_left_as_it_is() {
-    engine::on_each(swap_data_directories);
-}
-
-fn swap_data_directories(engine: Engine) {
-    let mut cluster = Cluster::start(&[engine; 3]);
-    cluster.stop(0);
-    cluster.stop(1);
-    std::fs::remove_dir_all(cluster.nodes[1].dir.join("data")).unwrap();
-    std::fs::rename(cluster.nodes[0].dir.join("data"), cluster.nodes[1].dir.join("data")).unwrap();
-    let before = content(&cluster.nodes[1].dir.join("data"));
-    let output = cluster.command(1).stdin(Stdio::piped()).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert!(stderr(&output).contains("belongs to node 1"), "{}", stderr(&output));
-    let after = content(&cluster.nodes[1].dir.join("data"));
-    assert_eq!(before.keys().collect::<Vec<_>>(), after.keys().collect::<Vec<_>>());
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start(&[engine; 3]);
+        cluster.stop(0);
+        cluster.stop(1);
+        std::fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+        std::fs::rename(cluster.data_dir(0), cluster.data_dir(1)).unwrap();
+        let before = content(&cluster.data_dir(1));
+        let output = cluster.command(1).stdin(Stdio::piped()).output().unwrap();
+        assert_exits(&output, 1, "belongs to node 1");
+        let after = content(&cluster.data_dir(1));
+        assert_eq!(before.keys().collect::<Vec<_>>(), after.keys().collect::<Vec<_>>());
+    });
 }
 
 #[test]
 fn standalone_data_is_rejected_in_cluster_mode() {
-    engine::on_each(serve_alone_and_then_in_a_cluster);
-}
-
-fn serve_alone_and_then_in_a_cluster(engine: Engine) {
-    let dir = tempfile::tempdir().unwrap();
-    let kiwi = engine.is_kiwi().then(|| Kiwi::start(engine, &dir.path().join("kiwi"), &[]));
-    let serve = |enabled: &str| {
-        let mut command = Command::new(binary());
-        command.args(["serve", "--until-stdin-closes", "--cluster-members", "1=127.0.0.1:16400"]);
-        command.args(["--listen-resp", "127.0.0.1:0", "--listen-raft", "127.0.0.1:0"]);
-        command.args(["--cluster-enabled", enabled, "--node-data-dir"]).arg(dir.path().join("data"));
-        if let Some(kiwi) = &kiwi {
-            command.args(["--storage-kind", "kiwi", "--storage-address", &kiwi.address()]);
-        }
-        command.stdin(Stdio::null()).output().unwrap()
-    };
-    let first = serve("false");
-    assert!(first.status.success(), "{}", stderr(&first));
-    let second = serve("true");
-    assert_eq!(second.status.code(), Some(1), "{}", stderr(&second));
-    assert!(stderr(&second).contains("stand alone"), "{}", stderr(&second));
+    engine::on_each(|engine| {
+        let dir = tempfile::tempdir().unwrap();
+        let kiwi = engine.is_kiwi().then(|| Kiwi::start(engine, &dir.path().join("kiwi"), &[]));
+        let serve = |enabled: &str| {
+            let mut command = Command::new(binary());
+            command.args(["serve", "--until-stdin-closes", "--cluster-members", "1=127.0.0.1:16400"]);
+            command.args(["--listen-resp", "127.0.0.1:0", "--listen-raft", "127.0.0.1:0"]);
+            command.args(["--cluster-enabled", enabled, "--node-data-dir"]).arg(dir.path().join("data"));
+            if let Some(kiwi) = &kiwi {
+                command.args(["--storage-kind", "kiwi", "--storage-address", &kiwi.address()]);
+            }
+            command.stdin(Stdio::null()).output().unwrap()
+        };
+        let first = serve("false");
+        assert!(first.status.success(), "{}", stderr(&first));
+        let second = serve("true");
+        assert_exits(&second, 1, "stand alone");
+    });
 }
 
 #[test]
 fn an_unauthenticated_connection_to_the_raft_port_gets_no_reply() {
-    engine::on_each(knock_without_the_secret);
-}
-
-fn knock_without_the_secret(engine: Engine) {
-    let cluster = Cluster::start(&[engine; 3]);
-    // Sending the secret in a header does not authenticate: the peer protocol never transmits it.
-    for (path, secret) in [("/status", "a-wrong-secret-of-a-test"), ("/raft/vote", SECRET), ("/", "")] {
-        let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        // The node may close the connection before the whole request is sent.
-        let _ = write!(
-            stream,
-            "POST {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {secret}\r\ncontent-length: 0\r\n\r\n"
-        );
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        assert_eq!(String::from_utf8_lossy(&answer), "", "{path}");
-    }
+    engine::on_each(|engine| {
+        let cluster = Cluster::start(&[engine; 3]);
+        // Sending the secret in a header does not authenticate: the peer protocol never transmits it.
+        for (path, secret) in [("/status", "a-wrong-secret-of-a-test"), ("/raft/vote", SECRET), ("/", "")] {
+            let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
+            stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+            // The node may close the connection before the whole request is sent.
+            let _ = write!(
+                stream,
+                "POST {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {secret}\r\ncontent-length: 0\r\n\r\n"
+            );
+            let mut answer = Vec::new();
+            let _ = stream.read_to_end(&mut answer);
+            assert_eq!(String::from_utf8_lossy(&answer), "", "{path}");
+        }
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_node_with_a_wrong_secret_joins_nothing_and_says_why() {
-    engine::on_each(serve_with_a_wrong_secret);
-}
-
-fn serve_with_a_wrong_secret(engine: Engine) {
-    let mut cluster = Cluster::start(&[engine; 3]);
-    let follower = (cluster.leader() + 1) % 3;
-    cluster.stop(follower);
-    let mut command = cluster.command(follower);
-    let mut child = command
-        .env("RAFT_PROXY_CLUSTER_SECRET", "another-secret-of-the-tests")
-        .stderr(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    std::thread::sleep(Duration::from_secs(4));
-    child.kill().unwrap();
-    let output = child.wait_with_output().unwrap();
-    let said = stderr(&output) + &String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("secret"), "{said}");
-    // The other nodes still serve.
-    let leader = cluster.leader();
-    let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start(&[engine; 3]);
+        let follower = (cluster.leader() + 1) % 3;
+        cluster.stop(follower);
+        std::fs::remove_file(cluster.log_path(follower)).unwrap();
+        let secret = ("RAFT_PROXY_CLUSTER_SECRET".to_owned(), "another-secret-of-the-tests".to_owned());
+        cluster.nodes[follower].environment.push(secret);
+        cluster.launch(follower);
+        cluster.wait_for_log(follower, "cluster.secret differs");
+        cluster.kill_unless_refused(follower, "cluster.secret differs");
+        // The other nodes still serve.
+        let leader = cluster.leader();
+        cluster.run(leader, "SET k v");
+    });
 }
 
 #[test]

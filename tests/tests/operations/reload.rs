@@ -81,9 +81,7 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
 
     fs::write(&path, "[limits]\nmax_clients = 70\nmax_args = 1\n").unwrap();
     cluster.signal(0, Signal::SIGHUP);
-    wait_for("nothing is said of the wrong file", || {
-        cluster.log(0).contains("cluster.conf:3: limits.max_args: must be a whole number from 16")
-    });
+    cluster.wait_for_log(0, "cluster.conf:3: limits.max_args: must be a whole number from 16");
     assert_eq!(get(&mut connection, "limits.max_clients"), "50");
 
     let cache_bytes = get(&mut connection, "storage.block_cache_bytes");
@@ -93,7 +91,7 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
     cluster.signal(0, Signal::SIGHUP);
     wait_for("the file is not reloaded", || get(&mut connection, "limits.max_clients") == "60");
     for line in ["limits.max_clients: 50 -> 60", "need a restart"] {
-        wait_for(line, || cluster.log(0).contains(line));
+        cluster.wait_for_log(0, line);
     }
     let log = cluster.log(0);
     let restart: Vec<&str> = log.lines().filter(|line| line.contains("need a restart")).collect();
@@ -104,7 +102,7 @@ fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
 
     fs::remove_file(&path).unwrap();
     cluster.signal(0, Signal::SIGHUP);
-    wait_for("nothing is said of the missing file", || cluster.log(0).contains("No such file"));
+    cluster.wait_for_log(0, "No such file");
     let () = redis::cmd("SET").arg("a").arg(1).query(&mut connection).unwrap();
 }
 
@@ -126,8 +124,7 @@ fn a_reload_reverts_config_set_unless_the_file_was_rewritten() {
     let () = redis::cmd("CONFIG").arg("REWRITE").query(&mut connection).unwrap();
     let wanted = before.replace("= 50", "= 70").replace("# really\n", "# really\nidle_timeout = \"120m\"\n");
     assert_eq!(fs::read_to_string(file(&cluster, 0)).unwrap(), wanted);
-    cluster.stop(0);
-    cluster.launch(0);
+    cluster.restart(0);
     let mut connection = cluster.connect(0);
     assert_eq!(get(&mut connection, "maxclients"), "70");
     assert_eq!(get(&mut connection, "timeout"), "7200");
@@ -147,7 +144,7 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
     cluster.launch_all();
     let mut connection = cluster.connect(0);
     let path = file(&cluster, 0);
-    wait_for("the file is not watched", || cluster.log(0).contains("watching the configuration file"));
+    cluster.wait_for_log(0, "watching the configuration file");
 
     // In place.
     fs::write(&path, "[limits]\nmax_clients = 51\n").unwrap();
@@ -163,7 +160,7 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
     }
     // An invalid file changes nothing, and the next valid one is loaded.
     fs::write(&path, "[limits]\nmax_clients = none\n").unwrap();
-    wait_for("nothing is said of the wrong file", || cluster.log(0).contains("was not reloaded"));
+    cluster.wait_for_log(0, "was not reloaded");
     fs::write(&path, "[limits]\nmax_clients = 54\n").unwrap();
     wait_for("the file is not reloaded", || get(&mut connection, "maxclients") == "54");
     // Rapid changes are debounced.
@@ -195,13 +192,8 @@ fn client_and_log_limits_take_effect_when_set() {
 
     set(&mut connection, "raft.keep_entries", "1000000");
     for value in 0..300 {
-        let () = redis::cmd("SET")
-            .arg("b")
-            .arg(vec![b'x'; 1024])
-            .arg("PX")
-            .arg(value + 1_000_000)
-            .query(&mut connection)
-            .unwrap();
+        let arguments = ("b", "x".repeat(1024), "PX", value + 1_000_000);
+        redis::cmd("SET").arg(arguments).exec(&mut connection).unwrap();
     }
     let purged = |cluster: &Cluster| cluster.status(0).unwrap().purged;
     set(&mut connection, "raft.log-max-file-size", "64kb");
@@ -223,15 +215,14 @@ fn client_and_log_limits_take_effect_when_set() {
 fn reload_signals_do_not_terminate_a_starting_node() {
     let mut cluster = prepare(3, "");
     cluster.launch(0);
-    wait_for("it does not start", || cluster.log_path(0).exists());
-    sleep(Duration::from_millis(500));
+    cluster.run(0, "PING");
     cluster.signal(0, Signal::SIGHUP);
     cluster.signal(0, Signal::SIGUSR1);
     sleep(Duration::from_millis(300));
     cluster.launch(1);
     cluster.launch(2);
     cluster.leader();
-    wait_for("it has forgotten the signal", || cluster.log(0).contains("was reloaded"));
+    cluster.wait_for_log(0, "was reloaded");
 }
 
 #[test]

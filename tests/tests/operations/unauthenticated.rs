@@ -3,7 +3,6 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::process::{Child, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
@@ -12,7 +11,8 @@ use std::time::{Duration, Instant};
 use redis::Value;
 use serde_json::json;
 use tests::ask::{ask, text_of, wait_for, words};
-use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
+use tests::cli::stderr;
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT};
 use tests::engine::Engine::Embedded;
 use tests::http;
 
@@ -75,6 +75,11 @@ fn contains(text: &[u8], part: &str) -> bool {
     text.windows(part.len()).any(|window| window == part.as_bytes())
 }
 
+/// The connections to its Raft port that a node has refused for a reason.
+fn refusals(cluster: &Cluster, index: usize, reason: &str) -> f64 {
+    cluster.metric(index, &format!("network_refused_connections_total{{reason=\"{reason}\"}}"))
+}
+
 /// Asserts that a command fails within `SOON`, and returns the error.
 fn refused(cluster: &Cluster, index: usize, command: &str) -> String {
     let mut connection = cluster.connect(index);
@@ -108,10 +113,9 @@ fn an_unauthenticated_peer_address_receives_only_the_hello() {
             let error = refused(&cluster, node, &command);
             assert!(error.contains(&address) && error.ends_with("nothing was changed"), "{command}: {error}");
         }
-        let through = format!("127.0.0.1:{}", cluster.nodes[node].port);
-        let ctl =
-            Command::new(binary()).args(["ctl", "add", "0", &address, "--addr", &through]).output().unwrap();
-        let said = String::from_utf8_lossy(&ctl.stderr).into_owned();
+        let through = cluster.address(node);
+        let ctl = tests::cli::run(&["ctl", "add", "0", &address, "--addr", &through]);
+        let said = stderr(&ctl);
         assert!(!ctl.status.success() && said.contains(&address), "{said}");
         let body = json!({ "raft": address }).to_string();
         let posted = http::call(cluster.http(node), "POST", "/cluster/members", &[], &body);
@@ -144,44 +148,26 @@ fn an_unauthenticated_peer_address_receives_only_the_hello() {
     }
 }
 
-/// A node process outside the test's cluster, killed on drop.
-struct ExtraNode(Child);
-
-impl ExtraNode {
-    /// Starts a node that waits to join, with an extra environment variable.
-    fn start(cluster: &mut Cluster, name: &str, value: &str) -> (usize, Self) {
-        let index = cluster.add(Embedded);
-        std::fs::create_dir_all(&cluster.nodes[index].dir).unwrap();
-        let log = std::fs::File::create(cluster.log_path(index)).unwrap();
-        let mut command = cluster.command(index);
-        let child = command.env(name, value).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        cluster.connect(index);
-        (index, Self(child))
-    }
-}
-
-impl Drop for ExtraNode {
-    fn drop(&mut self) {
-        // Both fail only if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a node that waits to join, with an extra environment variable.
+fn start_extra(cluster: &mut Cluster, name: &str, value: &str) -> usize {
+    let index = cluster.add(Embedded);
+    cluster.nodes[index].environment.push((name.to_owned(), value.to_owned()));
+    cluster.launch(index);
+    cluster.connect(index);
+    index
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
-    let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
-    cluster.launch_all();
-    let mut other = Cluster::prepare_beside_others(&[Embedded], &[]);
-    other.launch_all();
+    let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http().formed();
+    let other = Cluster::prepare_beside_others(&[Embedded], &[]).formed();
     let http = cluster.http(0).to_owned();
-    let (guesses, _guesses) =
-        ExtraNode::start(&mut cluster, "RAFT_PROXY_CLUSTER_SECRET", "a-secret-that-is-another-one");
-    let (speaks_newer, _speaks_newer) = ExtraNode::start(&mut cluster, "SPEAK_PEER_VERSIONS", "3-4");
-    let (waits, _waits) = ExtraNode::start(&mut cluster, "NOTHING", "");
-    let raft = |cluster: &Cluster, index: usize| format!("127.0.0.1:{}", cluster.nodes[index].raft_port);
-    let resp = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let guesses = start_extra(&mut cluster, "RAFT_PROXY_CLUSTER_SECRET", "a-secret-that-is-another-one");
+    let speaks_newer = start_extra(&mut cluster, "SPEAK_PEER_VERSIONS", "3-4");
+    let waits = start_extra(&mut cluster, "NOTHING", "");
+    let raft = |cluster: &Cluster, index: usize| cluster.nodes[index].raft_address();
+    let resp = cluster.address(0);
     let silent = FakePeer::start(b"");
     let nobody = {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -221,16 +207,8 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
     // The accepting node also counts and logs a secret mismatch.
     let said = refused(&cluster, guesses, &format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)));
     assert!(said.contains("its cluster.secret differs"), "{said}");
-    let metrics = http::get(cluster.http(0), "/metrics").body;
-    assert!(
-        metrics.contains("raft_proxy_network_refused_connections_total{reason=\"gave-up\"}"),
-        "{metrics}"
-    );
-    assert!(
-        cluster.log(0).contains("during authentication: its cluster.secret may differ"),
-        "{}",
-        cluster.log(0)
-    );
+    assert!(refusals(&cluster, 0, "gave-up") > 0.0);
+    cluster.wait_for_log(0, "during authentication: its cluster.secret may differ");
     // A correct address works.
     let joined: String = words(&format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)))
         .query(&mut cluster.connect(waits))
@@ -305,19 +283,14 @@ fn five_hundred_silent_connections_do_not_keep_a_restarting_node_from_serving() 
     let leader = cluster.leader();
     cluster.kill((0..3).find(|index| *index != leader && *index != victim).unwrap());
     wait_for("a write", || words("SET k with-strangers").query::<()>(&mut cluster.connect(victim)).is_ok());
-    let metrics = http::get(cluster.http(victim), "/metrics").body;
-    assert!(
-        metrics.contains("raft_proxy_network_refused_connections_total{reason=\"crowded\"}"),
-        "{metrics}"
-    );
+    assert!(refusals(&cluster, victim, "crowded") > 0.0);
     let lines = cluster.log(victim).matches("a connection to the Raft port was refused").count();
     assert!((1..10).contains(&lines), "{lines} lines\n{}", cluster.log(victim));
 }
 
 #[test]
 fn garbage_on_the_raft_port_closes_the_connection_with_rate_limited_logging() {
-    let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
-    cluster.launch_all();
+    let cluster = Cluster::prepare(&[Embedded], &[]).with_http().formed();
     for _ in 0..12 {
         let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
         stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
@@ -328,19 +301,14 @@ fn garbage_on_the_raft_port_closes_the_connection_with_rate_limited_logging() {
         let _ = stream.read_to_end(&mut answer);
         assert!(answer.is_empty() && began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
     }
-    let metrics = http::get(cluster.http(0), "/metrics").body;
-    assert!(
-        metrics.contains("raft_proxy_network_refused_connections_total{reason=\"not-a-node\"} 12"),
-        "{metrics}"
-    );
+    assert_eq!(refusals(&cluster, 0, "not-a-node"), 12.0);
     let lines = cluster.log(0).matches("it does not use the peer protocol").count();
     assert!((1..=2).contains(&lines), "{lines} lines\n{}", cluster.log(0));
 }
 
 #[test]
 fn cross_site_requests_change_nothing_on_a_node_without_a_password() {
-    let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
-    cluster.launch_all();
+    let cluster = Cluster::prepare(&[Embedded], &[]).with_http().formed();
     let address = cluster.http(0).to_owned();
     let stranger = FakePeer::start(b"");
     let body = json!({ "raft": stranger.address() }).to_string();

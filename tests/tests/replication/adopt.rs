@@ -5,11 +5,11 @@ pub(crate) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{JoinHandle, sleep, spawn};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use redis::{Connection, Value, cmd};
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::process;
 
@@ -88,20 +88,11 @@ impl Content {
     fn put(&self, kiwi: &mut Connection) {
         let (short, long): (Vec<_>, Vec<_>) = self.strings.iter().partition(|(_, value)| value.len() < 1000);
         for pairs in short.chunks(500).chain(long.chunks(1)) {
-            let mut mset = cmd("MSET");
-            for (key, value) in pairs {
-                mset.arg(*key).arg(*value);
-            }
-            let () = mset.query(kiwi).unwrap();
+            cmd("MSET").arg(pairs).exec(kiwi).unwrap();
         }
         for (key, fields) in &self.hashes {
             for part in fields.iter().collect::<Vec<_>>().chunks(500) {
-                let mut call = cmd("HMSET");
-                call.arg(key);
-                for (field, value) in part {
-                    call.arg(*field).arg(*value);
-                }
-                let () = call.query(kiwi).unwrap();
+                cmd("HMSET").arg(key).arg(part).exec(kiwi).unwrap();
             }
         }
         for (key, elements) in &self.lists {
@@ -116,12 +107,8 @@ impl Content {
         }
         for (key, members) in &self.zsets {
             for part in members.iter().collect::<Vec<_>>().chunks(500) {
-                let mut call = cmd("ZADD");
-                call.arg(key);
-                for (member, score) in part {
-                    call.arg(format!("{score:e}")).arg(*member);
-                }
-                let () = call.query(kiwi).unwrap();
+                let scored = part.iter().map(|(member, score)| (format!("{score:e}"), *member));
+                cmd("ZADD").arg(key).arg(Vec::from_iter(scored)).exec(kiwi).unwrap();
             }
         }
         for key in &self.deadlines {
@@ -206,11 +193,7 @@ impl Nodes {
 }
 
 fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, String> {
-    let mut call = cmd(words[0]);
-    for word in &words[1..] {
-        call.arg(word);
-    }
-    call.query(connection).map_err(|error| error.to_string())
+    cmd(words[0]).arg(&words[1..]).query(connection).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -239,11 +222,7 @@ fn adopt_all_kinds(engine: Engine) {
     assert_eq!(ask(&mut kiwi, &["LLEN", "big list"]), Ok(Value::Int(5000)));
     assert_eq!(ask(&mut kiwi, &["EXISTS", "__raft_proxy__:mark:0"]), Ok(Value::Int(1)));
     assert_eq!(ask(&mut kiwi, &["EXISTS", "__raft_proxy__:adopted"]), Ok(Value::Int(0)));
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while nodes.cluster.status(0).unwrap().snapshot == 0 {
-        assert!(Instant::now() < deadline, "it is the first snapshot");
-        sleep(Duration::from_millis(50));
-    }
+    nodes.cluster.wait_for_status(0, "the first snapshot", |status| status.snapshot > 0);
     let again = nodes.adopt().join().unwrap().unwrap_err();
     assert!(again.contains("already belongs to this node"), "{again}");
     content.strings.insert(b"new".to_vec(), b"one".to_vec());
@@ -367,77 +346,73 @@ fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
 #[test]
 #[ignore = "make test-all: slow"]
 fn adoption_requires_an_empty_cluster_and_a_kiwi_with_data() {
-    engine::on_each_kiwi(adopt_where_it_is_refused);
-}
+    engine::on_each_kiwi(|engine| {
+        let content = Content::many_strings(100);
+        let mut nodes = Nodes::start(engine, &content);
+        let mut client = nodes.cluster.connect(1);
+        // With an empty Kiwi in its place, the cluster opens.
+        let (data, aside) = (nodes.cluster.kiwi(0).data_dir(), nodes.cluster.dir().join("aside"));
+        nodes.cluster.kiwi_mut(0).kill();
+        std::fs::rename(&data, &aside).unwrap();
+        nodes.cluster.kiwi_mut(0).launch();
+        wait_for("the empty cluster", || ask(&mut client, &["DBSIZE"]).is_ok());
+        assert!(ask(&mut client, &["SET", "k", "v"]).is_ok());
+        nodes.cluster.settle();
+        let refused = ask(&mut client, &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
+        assert!(refused.contains("nothing to adopt"), "{refused}");
+        nodes.cluster.kiwi_mut(0).kill();
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::rename(&aside, &data).unwrap();
+        nodes.cluster.kiwi_mut(0).launch();
+        nodes.cluster.wait_for_storage(0, "ctl adopt");
+        let refused = nodes.adopt().join().unwrap().unwrap_err();
+        assert!(refused.contains("the cluster is not empty") && !refused.contains("FLUSHALL"), "{refused}");
+        assert_eq!(ask(&mut nodes.cluster.kiwi(0).connect(), &["EXISTS", "key:000001"]), Ok(Value::Int(1)));
+        assert!(ask(&mut client, &["FLUSHALL"]).is_ok());
+        nodes.adopt().join().unwrap().unwrap();
+        nodes.check(&content);
+        drop(nodes);
 
-fn adopt_where_it_is_refused(engine: Engine) {
-    let content = Content::many_strings(100);
-    let mut nodes = Nodes::start(engine, &content);
-    let mut client = nodes.cluster.connect(1);
-    // With an empty Kiwi in its place, the cluster opens.
-    let (data, aside) = (nodes.cluster.kiwi(0).data_dir(), nodes.cluster.dir().join("aside"));
-    nodes.cluster.kiwi_mut(0).kill();
-    std::fs::rename(&data, &aside).unwrap();
-    nodes.cluster.kiwi_mut(0).launch();
-    wait_for("the empty cluster", || ask(&mut client, &["DBSIZE"]).is_ok());
-    assert!(ask(&mut client, &["SET", "k", "v"]).is_ok());
-    nodes.cluster.settle();
-    let refused = ask(&mut client, &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
-    assert!(refused.contains("nothing to adopt"), "{refused}");
-    nodes.cluster.kiwi_mut(0).kill();
-    std::fs::remove_dir_all(&data).unwrap();
-    std::fs::rename(&aside, &data).unwrap();
-    nodes.cluster.kiwi_mut(0).launch();
-    nodes.cluster.wait_for_storage(0, "ctl adopt");
-    let refused = nodes.adopt().join().unwrap().unwrap_err();
-    assert!(refused.contains("the cluster is not empty") && !refused.contains("FLUSHALL"), "{refused}");
-    assert_eq!(ask(&mut nodes.cluster.kiwi(0).connect(), &["EXISTS", "key:000001"]), Ok(Value::Int(1)));
-    assert!(ask(&mut client, &["FLUSHALL"]).is_ok());
-    nodes.adopt().join().unwrap().unwrap();
-    nodes.check(&content);
-    drop(nodes);
-
-    let embedded = Cluster::start(&[Engine::Embedded]);
-    let refused = ask(&mut embedded.connect(0), &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
-    assert!(refused.contains("storage is of kind embedded"), "{refused}");
+        let embedded = Cluster::start(&[Engine::Embedded]);
+        let refused = ask(&mut embedded.connect(0), &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
+        assert!(refused.contains("storage is of kind embedded"), "{refused}");
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn kills_during_adoption_lose_nothing() {
-    engine::on_each_kiwi(adopt_and_kill);
-}
-
-fn adopt_and_kill(engine: Engine) {
-    let content = Content::many_strings(20_000);
-    let all: u64 = std::env::var("ADOPT_KILLS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(1);
-    let mut rng = tests::seed::rng();
-    for round in 0..all {
-        for victim in ["the adopting node", "the leader", "Kiwi"] {
-            let delay = rand::Rng::random_range(&mut rng, 0..1500);
-            let mut nodes = Nodes::start(engine, &content);
-            let adopting = nodes.adopt();
-            wait_for("the adoption", || nodes.cluster.log(0).contains("is being adopted"));
-            sleep(Duration::from_millis(delay));
-            let leader = nodes.cluster.leader();
-            let node = if victim == "the leader" { leader } else { 0 };
-            let done = adopting.is_finished();
-            println!("round {round}: {victim} (node {}) after {delay} ms, done: {done}", node + 1);
-            if victim == "Kiwi" {
-                nodes.cluster.kiwi_mut(0).kill();
-                let answer = adopting.join().unwrap();
-                nodes.cluster.kiwi_mut(0).launch();
-                if answer.is_err() {
-                    nodes.adopt().join().unwrap().unwrap();
+    engine::on_each_kiwi(|engine| {
+        let content = Content::many_strings(20_000);
+        let all: u64 = tests::env::number("ADOPT_KILLS", 1);
+        let mut rng = tests::seed::rng();
+        for round in 0..all {
+            for victim in ["the adopting node", "the leader", "Kiwi"] {
+                let delay = rand::Rng::random_range(&mut rng, 0..1500);
+                let mut nodes = Nodes::start(engine, &content);
+                let adopting = nodes.adopt();
+                nodes.cluster.wait_for_log(0, "is being adopted");
+                sleep(Duration::from_millis(delay));
+                let leader = nodes.cluster.leader();
+                let node = if victim == "the leader" { leader } else { 0 };
+                let done = adopting.is_finished();
+                println!("round {round}: {victim} (node {}) after {delay} ms, done: {done}", node + 1);
+                if victim == "Kiwi" {
+                    nodes.cluster.kiwi_mut(0).kill();
+                    let answer = adopting.join().unwrap();
+                    nodes.cluster.kiwi_mut(0).launch();
+                    if answer.is_err() {
+                        nodes.adopt().join().unwrap().unwrap();
+                    }
+                } else {
+                    nodes.cluster.kill(node);
+                    let answer = adopting.join().unwrap();
+                    assert!(node == 0 || answer.is_ok(), "another leader takes its place: {answer:?}");
+                    nodes.cluster.launch(node);
                 }
-            } else {
-                nodes.cluster.kill(node);
-                let answer = adopting.join().unwrap();
-                assert!(node == 0 || answer.is_ok(), "another leader takes its place: {answer:?}");
-                nodes.cluster.launch(node);
+                wait_for("the switch", || ask(&mut nodes.cluster.connect(1), &["DBSIZE"]).is_ok());
+                nodes.check(&content);
             }
-            wait_for("the switch", || ask(&mut nodes.cluster.connect(1), &["DBSIZE"]).is_ok());
-            nodes.check(&content);
         }
-    }
+    });
 }

@@ -1,13 +1,14 @@
 //! Snapshots that are checkpoints of the embedded engine.
 
 use std::path::PathBuf;
-use std::time::Instant;
 
-use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::ask::wait_for;
+use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::ledger::Ledgers;
 use tests::process;
+
+use crate::fill_with_noise;
 
 /// What is in a node's snapshots directory.
 fn snapshots(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
@@ -19,10 +20,6 @@ fn has_only_a_checkpoint(cluster: &Cluster, index: usize) -> bool {
     matches!(&snapshots(cluster, index)[..], [one] if one.extension().is_some_and(|found| found == "checkpoint"))
 }
 
-fn create_snapshot(cluster: &Cluster, index: usize) {
-    ask::<redis::Value>(&mut cluster.connect(index), "SAVE").unwrap();
-}
-
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_follower_catches_up_from_a_checkpoint_and_keeps_no_second_copy() {
@@ -32,12 +29,8 @@ fn a_follower_catches_up_from_a_checkpoint_and_keeps_no_second_copy() {
     let away = (leader + 1) % 3;
     cluster.kill(away);
     let before = cluster.status(leader).unwrap().last_log;
-    let (mut connection, noise) = (cluster.connect(leader), tests::seed::noise(1 << 20));
-    for key in 0..20u8 {
-        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * key + 1)).collect();
-        redis::cmd("SET").arg(key).arg(value).exec(&mut connection).unwrap();
-    }
-    create_snapshot(&cluster, leader);
+    fill_with_noise(&mut cluster.connect(leader), 20);
+    cluster.run(leader, "SAVE");
     wait_for("the purge", || cluster.status(leader).unwrap().purged > before);
     assert!(has_only_a_checkpoint(&cluster, leader));
 
@@ -65,14 +58,8 @@ fn a_crash_while_a_checkpoint_is_made_loses_nothing() {
     let writers = Ledgers::start(6, &cluster.ports());
     for (index, step) in ["snapshot-written:2", "snapshot-published:2"].into_iter().enumerate() {
         cluster.kill(index);
-        cluster.nodes[index].stop_at = Some(step.to_owned());
-        cluster.launch(index);
-        cluster.nodes[index].stop_at = None;
-        let began = Instant::now();
-        while !process::hangs(cluster.pid(index)) {
-            assert!(began.elapsed() < WAIT_TIMEOUT, "{step} was not reached\n{}", cluster.log(index));
-            writers.wait_for(20);
-        }
+        cluster.launch_with_failpoint(index, step);
+        wait_for(step, || process::hangs(cluster.pid(index)));
         cluster.kill(index);
         std::fs::remove_dir_all(cluster.nodes[index].dir.join("data/data")).unwrap();
         cluster.launch(index);
@@ -80,8 +67,6 @@ fn a_crash_while_a_checkpoint_is_made_loses_nothing() {
         writers.wait_for(50);
     }
     let ledger = writers.finish();
-    for index in 0..3 {
-        ledger.check(&mut cluster.connect(index));
-    }
+    ledger.check_all(&cluster);
     cluster.assert_equal_digests();
 }

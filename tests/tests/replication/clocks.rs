@@ -2,7 +2,6 @@
 //!
 //! Each node has its own wall clock, which the test shifts with [`ClockShim`]. The test's own clock is correct.
 
-use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -10,9 +9,10 @@ use nix::sys::signal::Signal;
 use redis::Connection;
 use tests::ask::{self, ask, wait_for};
 use tests::clock_shim::{ClockShim, WallClock};
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::engine::Engine;
-use tests::{http, ports};
+use tests::http;
+use tests::solo::Solo;
 
 const HOUR: i64 = 3_600_000;
 /// How late a lock may expire. This allows for the test's polling delay and for a clock rate error of half a percent.
@@ -125,7 +125,6 @@ fn a_restarted_node_that_reaches_only_the_leader_returns_no_expired_key() {
     const TTL: Duration = Duration::from_secs(2);
     let settings = [("raft.election_timeout_min", "4s"), ("raft.election_timeout_max", "5s")];
     let mut cluster = Cluster::start_linked(&[Engine::Embedded; 5], &settings);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let [restarted, hung, first, second] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
     let mut connection = cluster.connect(leader);
@@ -165,52 +164,13 @@ fn a_cluster_started_with_one_wrong_clock_uses_the_majority_time_and_reports_the
     let mut connection = cluster.connect(1);
     a_lock_lasts(&mut connection, "lock", Duration::from_secs(1));
     assert!(is_there(&mut connection, "held"));
-    let info: String = ask(&mut connection, "INFO raft").unwrap();
-    let said = |name: &str| -> i64 {
-        let line = info.lines().find_map(|line| line.strip_prefix(&format!("{name}:")));
-        line.unwrap_or_else(|| panic!("{name}: {info}")).parse().unwrap()
-    };
-    assert!((said("raft_clock_skew_ms") - HOUR).abs() < 1000, "{info}");
-    assert!(said("raft_log_time_skew_ms").abs() < 1000, "{info}");
-    let metrics = http::get(cluster.http(0), "/metrics").body;
-    let line = metrics.lines().find(|line| line.starts_with("raft_proxy_clock_skew_seconds{member=\"2\"}"));
-    let skew: f64 = line.unwrap().rsplit_once(' ').unwrap().1.parse().unwrap();
+    let info: redis::InfoDict = ask(&mut connection, "INFO raft").unwrap();
+    let said = |name| info.get::<i64>(name).expect(name);
+    assert!((said("raft_clock_skew_ms") - HOUR).abs() < 1000, "{info:?}");
+    assert!(said("raft_log_time_skew_ms").abs() < 1000, "{info:?}");
+    let skew = cluster.metric(0, "clock_skew_seconds{member=\"2\"}");
     assert!((skew - 3600.0).abs() < 1.0, "{skew}");
-    wait_for("the log says it", || cluster.log(0).contains("a member's wall clock differs from the others'"));
-}
-
-/// A node without a cluster.
-struct StandaloneNode {
-    child: Child,
-    port: u16,
-}
-
-impl StandaloneNode {
-    fn start(dir: &std::path::Path, shim: &ClockShim, clock: &WallClock) -> Self {
-        let port = ports::free();
-        let child = Command::new(binary())
-            .args(["serve", "--cluster-enabled", "false", "--node-data-dir"])
-            .arg(dir.join("data"))
-            .args(["--listen-resp", &format!("127.0.0.1:{port}"), "--until-stdin-closes"])
-            .envs(shim.environment(clock))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self { child, port }
-    }
-
-    fn connect(&self) -> Connection {
-        ask::connect(self.port)
-    }
-}
-
-impl Drop for StandaloneNode {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+    cluster.wait_for_log(0, "a member's wall clock differs from the others'");
 }
 
 #[test]
@@ -218,8 +178,10 @@ fn a_standalone_nodes_clock_jumps_expire_nothing_early_and_nothing_late() {
     let dir = tempfile::tempdir().unwrap();
     let shim = ClockShim::build(dir.path());
     let clock = shim.clock(dir.path().join("wall-clock"));
-    let node = StandaloneNode::start(dir.path(), &shim, &clock);
-    let mut connection = node.connect();
+    let mut node =
+        shim.environment(&clock).iter().fold(Solo::prepare(&[]), |node, (name, value)| node.env(name, value));
+    node.launch();
+    let mut connection = ask::connect(node.port);
     do_ok(&mut connection, "SET held owner EX 600");
     for ahead in [HOUR, -HOUR, 0] {
         clock.set_ahead(ahead);

@@ -112,10 +112,7 @@ fn cut_off(engine: Engine, cut: &str) {
 
 /// Retries a write until it is acknowledged, since an election may be in progress.
 fn set(connection: &mut Connection, value: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while let Err(error) = ask(connection, &format!("SET k {value}")) {
-        assert!(Instant::now() < deadline, "{error}");
-    }
+    ask_until_served(connection, &format!("SET k {value}"));
 }
 
 #[test]
@@ -212,42 +209,40 @@ enum Fault {
 #[test]
 #[ignore = "make test-all: load"]
 fn every_level_keeps_its_promise_on_every_node_while_leaders_are_cut_off_paused_killed_and_stopped() {
-    engine::on_each(keep_promises);
-}
-
-fn keep_promises(engine: Engine) {
-    let mut cluster = start(engine);
-    let promises = ConsistencyWorkload::start(cluster.ports());
-    promises.wait_for(50);
-    for fault in [Fault::CutOff, Fault::Paused, Fault::Killed, Fault::Stopped] {
-        let leader = cluster.leader();
-        println!("the leader, node {}, is {fault:?}", leader + 1);
-        match fault {
-            Fault::CutOff => cluster.isolate(leader),
-            Fault::Paused => cluster.signal(leader, Signal::SIGSTOP),
-            Fault::Killed => cluster.kill(leader),
-            Fault::Stopped => cluster.stop(leader),
+    engine::on_each(|engine| {
+        let mut cluster = start(engine);
+        let promises = ConsistencyWorkload::start(cluster.ports());
+        promises.wait_for(50);
+        for fault in [Fault::CutOff, Fault::Paused, Fault::Killed, Fault::Stopped] {
+            let leader = cluster.leader();
+            println!("the leader, node {}, is {fault:?}", leader + 1);
+            match fault {
+                Fault::CutOff => cluster.isolate(leader),
+                Fault::Paused => cluster.signal(leader, Signal::SIGSTOP),
+                Fault::Killed => cluster.kill(leader),
+                Fault::Stopped => cluster.stop(leader),
+            }
+            // The majority advances while this node's readers keep querying its stale state.
+            promises.wait_for(100);
+            sleep(Duration::from_millis(1500));
+            match fault {
+                Fault::CutOff => cluster.mend_all(),
+                Fault::Paused => cluster.signal(leader, Signal::SIGCONT),
+                Fault::Killed | Fault::Stopped => cluster.launch(leader),
+            }
+            cluster.leader();
+            promises.wait_for(100);
         }
-        // The majority advances while this node's readers keep querying its stale state.
-        promises.wait_for(100);
-        sleep(Duration::from_millis(1500));
-        match fault {
-            Fault::CutOff => cluster.mend_all(),
-            Fault::Paused => cluster.signal(leader, Signal::SIGCONT),
-            Fault::Killed | Fault::Stopped => cluster.launch(leader),
+        let counts = promises.finish();
+        println!("{counts:#?}");
+        for level in LEVELS {
+            for node in 0..3 {
+                let count = counts[&(node, level)];
+                assert!(count.served > 100, "{level} on node {}: {count:?}", node + 1);
+            }
         }
-        cluster.leader();
-        promises.wait_for(100);
-    }
-    let counts = promises.finish();
-    println!("{counts:#?}");
-    for level in LEVELS {
-        for node in 0..3 {
-            let count = counts[&(node, level)];
-            assert!(count.served > 100, "{level} on node {}: {count:?}", node + 1);
-        }
-    }
-    cluster.assert_equal_digests();
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
@@ -304,10 +299,7 @@ fn a_standalone_node_serves_every_level_and_reports_no_replicas() {
     engine::on_each(|engine| {
         let mut cluster =
             Cluster::prepare(&[engine], &[&[("cluster.enabled", "false")][..], &ALL_ON_KIWI].concat());
-        if let Some(kiwi) = cluster.nodes[0].kiwi.as_mut() {
-            kiwi.launch();
-        }
-        cluster.launch(0);
+        cluster.launch_each();
         let (mut writer, mut reader) = (cluster.connect(0), cluster.connect(0));
         set(&mut writer, "after");
         let token = ask(&mut writer, "RAFT.TOKEN").unwrap();

@@ -47,29 +47,25 @@ enum Victim {
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_crash_at_any_step_loses_nothing_and_applies_nothing_twice() {
-    engine::on_each_kiwi(crash_at_every_step);
-}
-
-fn crash_at_every_step(engine: Engine) {
-    let often = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
-    let mut cluster = Cluster::start_with(&[engine; 3], &[&ALL_ON_KIWI[..], &often].concat());
-    let writers = Ledgers::start(12, &cluster.ports());
-    writers.wait_for(200);
-    let steps =
-        STEPS.map(|step| (step, false)).into_iter().chain(STEPS_OF_A_REBUILD.map(|step| (step, true)));
-    for (number, (step, lossy)) in steps.enumerate() {
-        for (turn, victim) in [Victim::Sidecar, Victim::Kiwi, Victim::Both].into_iter().enumerate() {
-            crash(&mut cluster, (number + turn) % 3, step, lossy, victim);
-            writers.wait_for(50);
+    engine::on_each_kiwi(|engine| {
+        let often = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
+        let mut cluster = Cluster::start_with(&[engine; 3], &[&ALL_ON_KIWI[..], &often].concat());
+        let writers = Ledgers::start(12, &cluster.ports());
+        writers.wait_for(200);
+        let steps =
+            STEPS.map(|step| (step, false)).into_iter().chain(STEPS_OF_A_REBUILD.map(|step| (step, true)));
+        for (number, (step, lossy)) in steps.enumerate() {
+            for (turn, victim) in [Victim::Sidecar, Victim::Kiwi, Victim::Both].into_iter().enumerate() {
+                crash(&mut cluster, (number + turn) % 3, step, lossy, victim);
+                writers.wait_for(50);
+            }
         }
-    }
-    let ledger = writers.finish();
-    println!("{} pages", ledger.pages());
-    cluster.settle();
-    for index in 0..3 {
-        ledger.check(&mut cluster.connect(index));
-    }
-    cluster.assert_equal_digests();
+        let ledger = writers.finish();
+        println!("{} pages", ledger.pages());
+        cluster.settle();
+        ledger.check_all(&cluster);
+        cluster.assert_equal_digests();
+    });
 }
 
 /// Runs a node until it stops at a failpoint, then kills and restarts the victim.
@@ -87,9 +83,7 @@ fn crash(cluster: &mut Cluster, index: usize, step: &str, lossy: bool, victim: V
             cluster.kiwi_mut(index).launch();
             let () = redis::cmd("FLUSHALL").query(&mut cluster.kiwi(index).connect()).unwrap();
         }
-        cluster.nodes[index].stop_at = Some(step.to_owned());
-        cluster.launch(index);
-        cluster.nodes[index].stop_at = None;
+        cluster.launch_with_failpoint(index, step);
         stops(cluster, index, step)
     });
     assert!(is_reached, "{step} was not reached\n{}", cluster.log(index));
@@ -126,20 +120,16 @@ fn a_list_recovers_from_an_interrupted_replacement_and_from_a_trim_on_kiwi() {
         cluster.stop(follower);
         // No element stays, so the flush replaces the list.
         redis::pipe().atomic().lpush("list", "new").ltrim("list", 0, 0).exec(&mut client).unwrap();
-        cluster.nodes[follower].stop_at = Some("flush-sent".to_owned());
         cluster.kiwi_mut(follower).kill();
-        cluster.launch(follower);
+        cluster.launch_with_failpoint(follower, "flush-sent");
         let committed = cluster.status(cluster.leader_other_than(follower)).unwrap().applied;
-        tests::ask::wait_for("the entry", || {
-            cluster.status(follower).is_some_and(|status| status.applied >= committed)
-        });
+        cluster.wait_for_status(follower, "the entry", |status| status.applied >= committed);
         cluster.kiwi_mut(follower).launch();
         assert!(stops(&cluster, follower, "flush-sent"));
         wait_for_list(&cluster, follower, &["new"]);
         cluster.kill(follower);
         // These take the positions of the first three.
         ask::<()>(&mut client, "RPUSH list x y z").unwrap();
-        cluster.nodes[follower].stop_at = None;
         cluster.launch(follower);
         wait_for_list(&cluster, follower, &["new", "x", "y", "z"]);
         assert!(!cluster.log(follower).contains("has lost data"), "{}", cluster.log(follower));
@@ -164,18 +154,14 @@ fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_applies_nothing_twic
         ("raft.max_batch_bytes", "64KiB"),
         ("raft.snapshot_log_bytes", "2MiB"),
     ];
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
     let writers = Ledgers::start(6, &cluster.ports());
     let filler = "x".repeat(50_000);
     for (number, step) in STEPS_OF_THE_SEGMENTS.iter().enumerate() {
         let index = number % 3;
         println!("{step} of node {}", index + 1);
         cluster.kill(index);
-        cluster.nodes[index].stop_at = Some((*step).to_owned());
-        cluster.launch(index);
-        cluster.nodes[index].stop_at = None;
+        cluster.launch_with_failpoint(index, step);
         let began = Instant::now();
         let mut connection = cluster.connect((index + 1) % 3);
         while !process::hangs(cluster.pid(index)) {
@@ -183,16 +169,13 @@ fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_applies_nothing_twic
             // Its outcome may be unknown.
             let _ = ask::<String>(&mut connection, &format!("SET filler {filler}"));
         }
-        cluster.kill(index);
-        cluster.launch(index);
+        cluster.crash_and_restart(index);
         cluster.leader();
         writers.wait_for(50);
     }
     let ledger = writers.finish();
     cluster.settle();
-    for index in 0..3 {
-        ledger.check(&mut cluster.connect(index));
-    }
+    ledger.check_all(&cluster);
     cluster.assert_equal_digests();
 }
 
@@ -205,20 +188,17 @@ fn a_crash_after_a_flushall_and_a_rename_loses_nothing() {
         let mut cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
         for step in ["flush-marked", "flush-confirmed", "flush-evicted"] {
             println!("{step}");
-            let () = ask(&mut cluster.connect(0), "SET old value").unwrap();
+            cluster.run(0, "SET old value");
             cluster.settle();
             cluster.kill(0);
             // No flush may reach the step before the writes are answered.
             cluster.kiwi(0).signal(Signal::SIGSTOP);
-            cluster.nodes[0].stop_at = Some(step.to_owned());
-            cluster.launch(0);
-            cluster.nodes[0].stop_at = None;
+            cluster.launch_with_failpoint(0, step);
             cluster.leader();
             flush_and_rename(&mut cluster.connect(0), step);
             cluster.kiwi(0).signal(Signal::SIGCONT);
             assert!(stops(&cluster, 0, step), "{step} was not reached\n{}", cluster.log(0));
-            cluster.kill(0);
-            cluster.launch(0);
+            cluster.crash_and_restart(0);
             cluster.leader();
             cluster.settle();
             for mut connection in [cluster.connect(0), cluster.kiwi(0).connect()] {
@@ -249,20 +229,11 @@ fn flush_and_rename(connection: &mut redis::Connection, value: &str) {
 
 /// Waits until the node has refilled its Kiwi after an earlier data loss.
 fn wait_until_filled(cluster: &Cluster, index: usize) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let is_filled = |info: &String| {
-        ["storage_state:up", "storage_refilling:0", "storage_rebuilding:0"]
-            .iter()
-            .all(|line| info.contains(line))
-    };
-    loop {
-        let info: Option<String> = redis::cmd("INFO").arg("storage").query(&mut cluster.connect(index)).ok();
-        if info.as_ref().is_some_and(is_filled) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{info:?}\n{}", cluster.log(index));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let lines = ["storage_state:up", "storage_refilling:0", "storage_rebuilding:0"];
+    tests::ask::wait_for("the refill", || {
+        let info = ask::<String>(&mut cluster.connect(index), "INFO storage");
+        info.is_ok_and(|info| lines.iter().all(|line| info.contains(line)))
+    });
 }
 
 /// Returns whether the node reaches its failpoint in time. Requests snapshots if needed, because the write rate may be

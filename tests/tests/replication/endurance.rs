@@ -2,20 +2,19 @@
 //!
 //! `FAILOVERS` (50) and `MINUTES` (30) set their length. The load generators share the cores with the three nodes.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use tests::ask::wait_within;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
+use tests::env::number;
 use tests::history::Writers;
+use tests::process::Parent;
 
 /// The target for the p99 write gap during a failover.
 const GAP: Duration = Duration::from_millis(1500);
-
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
-}
 
 fn milliseconds(sorted: &[Duration], hundredth: usize) -> u128 {
     sorted[(sorted.len() * hundredth / 100).min(sorted.len() - 1)].as_millis()
@@ -42,7 +41,7 @@ fn gap_after_kill(cluster: &mut Cluster, writers: &Writers, leader: usize) -> Du
 #[test]
 #[ignore = "make stress: takes minutes"]
 fn writes_resume_soon_after_a_leader_is_killed() {
-    let times = number("FAILOVERS", 50);
+    let times: u64 = number("FAILOVERS", 50);
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let writers = Writers::start(8, cluster.ports());
     writers.wait_for(200);
@@ -73,58 +72,25 @@ fn writes_resume_soon_after_a_leader_is_killed() {
     assert!(p99 < GAP, "p99 is {p99:?}");
 }
 
-/// A `redis-benchmark` process, killed on drop.
-struct Load(Child);
-
-impl Load {
-    /// Starts fifty pipelined connections that keep overwriting a fixed range of keys.
-    fn start(port: u16, number: u64) -> Self {
-        let child = Command::new("redis-benchmark")
-            .args([
-                "-p",
-                &port.to_string(),
-                "-c",
-                "50",
-                "-P",
-                "16",
-                "-n",
-                "2000000000",
-                "-r",
-                "1000000",
-                "-d",
-                "100",
-            ])
-            .args(["-q", "SET", &format!("load{number}:__rand_int__"), "__data__"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("redis-benchmark, of the package redis-tools");
-        Self(child)
-    }
-
-    fn ended(&mut self) -> bool {
-        self.0.try_wait().unwrap().is_some()
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts fifty pipelined connections that keep overwriting a fixed range of keys.
+fn start_load(port: u16, number: usize) -> Parent {
+    let args = format!(
+        "-p {port} -c 50 -P 16 -n 2000000000 -r 1000000 -d 100 -q SET load{number}:__rand_int__ __data__"
+    );
+    let mut command = Command::new("redis-benchmark");
+    command.args(args.split(' ')).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    Parent(command.spawn().expect("redis-benchmark, of the package redis-tools"))
 }
 
 #[test]
 #[ignore = "make stress: takes half an hour"]
 fn full_load_causes_no_spurious_election() {
-    let minutes = number("MINUTES", 30);
+    let minutes: u64 = number("MINUTES", 30);
     // Take snapshots frequently.
     let cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.snapshot_log_bytes", "256MiB")]);
     let leader = cluster.leader();
     let term = cluster.status(leader).unwrap().term;
-    let mut loads: Vec<Load> =
-        (0..3).map(|index| Load::start(cluster.nodes[index].port, index as u64)).collect();
+    let mut loads: Vec<Parent> = (0..3).map(|index| start_load(cluster.nodes[index].port, index)).collect();
     let (began, mut snapshots, mut snapshot) = (Instant::now(), 0, 0);
     let first = cluster.status(leader).unwrap().applied;
     while began.elapsed() < Duration::from_secs(60 * minutes) {
@@ -140,7 +106,10 @@ fn full_load_causes_no_spurious_election() {
         if status.snapshot > snapshot {
             (snapshots, snapshot) = (snapshots + 1, status.snapshot);
         }
-        assert!(loads.iter_mut().all(|load| !load.ended()), "a load was told an error and has ended");
+        assert!(
+            loads.iter_mut().all(|load| load.0.try_wait().unwrap().is_none()),
+            "a load was told an error and has ended"
+        );
     }
     let applied = cluster.status(leader).unwrap().applied - first;
     drop(loads);
@@ -150,12 +119,7 @@ fn full_load_causes_no_spurious_election() {
         assert_eq!(cluster.status(index).unwrap().term, term);
     }
     // A digest of this much data is slow, so first wait until all nodes have applied the whole log.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while (0..3)
-        .any(|index| cluster.status(index).unwrap().applied < cluster.status(leader).unwrap().last_log)
-    {
-        assert!(Instant::now() < deadline, "the followers do not catch up");
-        sleep(Duration::from_millis(200));
-    }
+    let has_all = |index| cluster.status(index).unwrap().applied >= cluster.status(leader).unwrap().last_log;
+    wait_within(Duration::from_secs(60), "the followers to catch up", || (0..3).all(has_all));
     cluster.assert_equal_digests();
 }

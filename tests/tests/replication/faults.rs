@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use raft::status::Role;
-use tests::ask::wait_for;
+use tests::ask::{ask, retry, wait_for};
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
@@ -13,87 +13,69 @@ use tests::process;
 use tests::raw::Client;
 use tests::solo::is_closed;
 
+use crate::fill_with_noise;
+
 #[test]
 fn no_acknowledged_write_is_lost_or_duplicated_when_leaders_are_killed() {
-    engine::on_each(kill_leaders);
-}
-
-fn kill_leaders(engine: Engine) {
-    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let writers = Writers::start(24, cluster.ports());
-    writers.wait_for(500);
-    for round in 0..3 {
-        let leader = cluster.leader();
-        cluster.kill(leader);
-        let gap = writers.wait_for(20);
-        println!("round {round}: writes again after {gap:?}");
-        assert!(gap < Duration::from_secs(3), "the cluster took {gap:?} to answer writes again");
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let writers = Writers::start(24, cluster.ports());
         writers.wait_for(500);
-        cluster.launch(leader);
-        cluster.leader();
-        writers.wait_for(500);
-    }
-    let history = writers.finish();
-    println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
-    for index in 0..3 {
-        history.check(&mut cluster.connect(index));
-    }
-    cluster.assert_equal_digests();
+        for round in 0..3 {
+            let leader = cluster.leader();
+            cluster.kill(leader);
+            let gap = writers.wait_for(20);
+            println!("round {round}: writes again after {gap:?}");
+            assert!(gap < Duration::from_secs(3), "the cluster took {gap:?} to answer writes again");
+            writers.wait_for(500);
+            cluster.launch(leader);
+            cluster.leader();
+            writers.wait_for(500);
+        }
+        let history = writers.finish();
+        history.check_all(&cluster);
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn no_acknowledged_write_is_lost_or_duplicated_when_all_nodes_are_killed() {
-    engine::on_each(kill_all_nodes);
-}
-
-fn kill_all_nodes(engine: Engine) {
-    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let writers = Writers::start(24, cluster.ports());
-    for _ in 0..2 {
-        writers.wait_for(1000);
-        for index in 0..3 {
-            cluster.kill(index);
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let writers = Writers::start(24, cluster.ports());
+        for _ in 0..2 {
+            writers.wait_for(1000);
+            cluster.kill_all();
+            cluster.launch_all();
         }
-        for index in 0..3 {
-            cluster.launch(index);
-        }
-        cluster.leader();
-    }
-    writers.wait_for(500);
-    let history = writers.finish();
-    history.check(&mut cluster.connect(0));
-    cluster.assert_equal_digests();
+        writers.wait_for(500);
+        let history = writers.finish();
+        history.check(&mut cluster.connect(0));
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_follower_that_was_down_during_a_log_purge_catches_up_by_snapshot() {
-    engine::on_each(catch_up_by_snapshot);
-}
-
-fn catch_up_by_snapshot(engine: Engine) {
-    let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
-    let mut cluster = Cluster::start_with(&[engine; 3], &[&settings[..], &ALL_ON_KIWI].concat());
-    let leader = cluster.leader();
-    let away = (leader + 1) % 3;
-    cluster.kill(away);
-    let before = cluster.status(leader).unwrap().last_log;
-    fill(&mut cluster.connect(leader), 400, 16 * 1024);
-    let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    while cluster.status(leader).unwrap().purged <= before {
-        assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
-        sleep(Duration::from_millis(50));
-    }
-    cluster.launch(away);
-    cluster.leader();
-    cluster.assert_equal_digests();
-    // The status reports the snapshot shortly after the storage has installed it.
-    wait_for("a snapshot on the follower", || {
-        cluster.status(away).is_some_and(|status| status.snapshot > before)
+    engine::on_each(|engine| {
+        let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
+        let mut cluster = Cluster::start_with(&[engine; 3], &[&settings[..], &ALL_ON_KIWI].concat());
+        let leader = cluster.leader();
+        let away = (leader + 1) % 3;
+        cluster.kill(away);
+        let before = cluster.status(leader).unwrap().last_log;
+        fill(&mut cluster.connect(leader), 400, 16 * 1024);
+        cluster.wait_for_status(leader, "the purge", |status| status.purged > before);
+        cluster.launch(away);
+        cluster.leader();
+        cluster.assert_equal_digests();
+        // The status reports the snapshot shortly after the storage has installed it.
+        cluster.wait_for_status(away, "a snapshot on the follower", |status| status.snapshot > before);
+        let value: String = redis::cmd("GET").arg("key:399").query(&mut cluster.connect(away)).unwrap();
+        assert_eq!(value.len(), 16 * 1024);
     });
-    let value: String = redis::cmd("GET").arg("key:399").query(&mut cluster.connect(away)).unwrap();
-    assert_eq!(value.len(), 16 * 1024);
 }
 
 fn fill(connection: &mut redis::Connection, count: usize, size: usize) {
@@ -116,8 +98,7 @@ fn writes_during_a_snapshot_installation_need_no_second_snapshot() {
     fill(&mut cluster.connect(leader), 40, 64 * 1024);
     wait_for("the log is given up", || status(&cluster).purged > before);
 
-    cluster.nodes[away].stop_at = Some("install-filled".to_owned());
-    cluster.launch(away);
+    cluster.launch_with_failpoint(away, "install-filled");
     wait_for("a snapshot is being installed", || process::hangs(cluster.pid(away)));
     let snapshot = status(&cluster).snapshot;
     fill(&mut cluster.connect(leader), 40, 64 * 1024);
@@ -133,92 +114,76 @@ fn writes_during_a_snapshot_installation_need_no_second_snapshot() {
 
 #[test]
 fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
-    engine::on_each(wake_an_old_leader);
-}
-
-fn wake_an_old_leader(engine: Engine) {
-    let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let old = cluster.leader();
-    let mut at_old = cluster.connect(old);
-    let () = redis::cmd("SET").arg("k").arg("before").query(&mut at_old).unwrap();
-    cluster.signal(old, Signal::SIGSTOP);
-    let other = (old + 1) % 3;
-    let mut at_other = cluster.connect(other);
-    let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    loop {
-        let written: redis::RedisResult<()> = redis::cmd("SET").arg("k").arg("after").query(&mut at_other);
-        if written.is_ok() {
-            break;
-        }
-        assert!(std::time::Instant::now() < deadline, "no new leader: {written:?}");
-    }
-    cluster.signal(old, Signal::SIGCONT);
-    let value: String = loop {
-        // The old leader may reject reads while it steps down, but must not return stale data.
-        match redis::cmd("GET").arg("k").query(&mut at_old) {
-            Ok(value) => break value,
-            Err(error) => assert!(std::time::Instant::now() < deadline, "{error}"),
-        }
-    };
-    assert_eq!(value, "after");
-    cluster.leader();
-    cluster.assert_equal_digests();
+    engine::on_each(|engine| {
+        let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let old = cluster.leader();
+        let mut at_old = cluster.connect(old);
+        let () = redis::cmd("SET").arg("k").arg("before").query(&mut at_old).unwrap();
+        cluster.signal(old, Signal::SIGSTOP);
+        let other = (old + 1) % 3;
+        let mut at_other = cluster.connect(other);
+        retry("a new leader", || ask::<()>(&mut at_other, "SET k after"));
+        cluster.signal(old, Signal::SIGCONT);
+        let deadline = std::time::Instant::now() + WAIT_TIMEOUT;
+        let value: String = loop {
+            // The old leader may reject reads while it steps down, but must not return stale data.
+            match redis::cmd("GET").arg("k").query(&mut at_old) {
+                Ok(value) => break value,
+                Err(error) => assert!(std::time::Instant::now() < deadline, "{error}"),
+            }
+        };
+        assert_eq!(value, "after");
+        cluster.leader();
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_stopped_leader_transfers_leadership_and_exits_with_zero() {
-    engine::on_each(stop_the_leader);
-}
-
-fn stop_the_leader(engine: Engine) {
-    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
-    let writers = Writers::start(8, cluster.ports());
-    writers.wait_for(200);
-    let leader = cluster.leader();
-    cluster.stop(leader);
-    writers.wait_for(200);
-    cluster.launch(leader);
-    cluster.leader();
-    let history = writers.finish();
-    // The node can read values only after it has reconnected to its Kiwi.
-    cluster.settle();
-    history.check(&mut cluster.connect(leader));
-    cluster.assert_equal_digests();
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let writers = Writers::start(8, cluster.ports());
+        writers.wait_for(200);
+        let leader = cluster.leader();
+        cluster.stop(leader);
+        writers.wait_for(200);
+        cluster.launch(leader);
+        cluster.leader();
+        let history = writers.finish();
+        // The node can read values only after it has reconnected to its Kiwi.
+        cluster.settle();
+        history.check(&mut cluster.connect(leader));
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_candidate_that_lacks_entries_does_not_hold_up_the_election() {
-    engine::on_each(elect_beside_one_that_lacks_entries);
-}
-
-fn elect_beside_one_that_lacks_entries(engine: Engine) {
-    // A follower campaigns 6 to 6.4 s after its last contact with the leader, and grants votes after 3.2 s.
-    let settings = [("raft.election_timeout_min", "3s"), ("raft.election_timeout_max", "3200ms")];
-    for lacks_higher in [true, false] {
-        let mut cluster = Cluster::start_linked(&[engine; 3], &settings);
-        let leader = cluster.leader();
-        let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
-        let (lacks, has) = (followers[usize::from(lacks_higher)], followers[usize::from(!lacks_higher)]);
-        cluster.link(lacks).cut();
-        let cut = std::time::Instant::now();
-        let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
-        sleep(Duration::from_millis(2200).saturating_sub(cut.elapsed()));
-        cluster.kill(leader);
-        cluster.link(lacks).mend();
-        while cluster.status(has).unwrap().role != Role::Leader {
-            assert!(cut.elapsed() < Duration::from_secs(20), "no leader\n{}", cluster.log(has));
-            sleep(Duration::from_millis(20));
+    engine::on_each(|engine| {
+        // A follower campaigns 6 to 6.4 s after its last contact with the leader, and grants votes after 3.2 s.
+        let settings = [("raft.election_timeout_min", "3s"), ("raft.election_timeout_max", "3200ms")];
+        for lacks_higher in [true, false] {
+            let mut cluster = Cluster::start_linked(&[engine; 3], &settings);
+            let leader = cluster.leader();
+            let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+            let (lacks, has) = (followers[usize::from(lacks_higher)], followers[usize::from(!lacks_higher)]);
+            cluster.link(lacks).cut();
+            let cut = std::time::Instant::now();
+            cluster.run(leader, "SET k v");
+            sleep(Duration::from_millis(2200).saturating_sub(cut.elapsed()));
+            cluster.kill(leader);
+            cluster.link(lacks).mend();
+            cluster.wait_for_status(has, "a leader", |status| status.role == Role::Leader);
+            let took = cut.elapsed();
+            // On its own timer, the up-to-date follower would campaign no earlier than 8.2 s after the cut.
+            println!("a leader {took:?} after the cut");
+            assert!(took < Duration::from_secs(8), "the election took {took:?}\n{}", cluster.log(has));
+            cluster.leader();
+            assert_eq!(cluster.get(lacks, "k").unwrap(), "v");
         }
-        let took = cut.elapsed();
-        // On its own timer, the up-to-date follower would campaign no earlier than 8.2 s after the cut.
-        println!("a leader {took:?} after the cut");
-        assert!(took < Duration::from_secs(8), "the election took {took:?}\n{}", cluster.log(has));
-        cluster.leader();
-        let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(lacks)).unwrap();
-        assert_eq!(value, "v");
-    }
+    });
 }
 
 #[test]
@@ -239,11 +204,7 @@ fn an_interrupted_snapshot_stream_resumes() {
     fill_with_noise(&mut cluster.connect(leader), 24);
     // The leader's only snapshot: a newer one would be sent from its start.
     redis::cmd("SAVE").exec(&mut cluster.connect(leader)).unwrap();
-    let deadline = std::time::Instant::now() + Duration::from_secs(30);
-    while cluster.status(leader).unwrap().purged <= before {
-        assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
-        sleep(Duration::from_millis(50));
-    }
+    cluster.wait_for_status(leader, "the purge", |status| status.purged > before);
     // The delay applies per 64 KiB, so the snapshot takes about three seconds.
     cluster.link(away).delay(Duration::from_millis(8));
     cluster.launch(away);
@@ -256,18 +217,12 @@ fn an_interrupted_snapshot_stream_resumes() {
             .map(|file| file.len())
             .max()
     };
-    while arriving().is_none_or(|bytes| bytes < 4 << 20) {
-        assert!(std::time::Instant::now() < deadline, "no snapshot arrives\n{}", cluster.log(away));
-        sleep(Duration::from_millis(5));
-    }
+    wait_for("a part of the snapshot", || arriving() >= Some(4 << 20));
     cluster.link(away).cut();
     sleep(Duration::from_millis(500));
     cluster.link(away).mend();
     cluster.link(away).delay(Duration::ZERO);
-    while cluster.status(away).is_none_or(|status| status.snapshot <= before) {
-        assert!(std::time::Instant::now() < deadline, "it did not come by snapshot\n{}", cluster.log(away));
-        sleep(Duration::from_millis(20));
-    }
+    cluster.wait_for_status(away, "the snapshot", |status| status.snapshot > before);
     let log = cluster.log(away);
     let line = log.lines().find(|line| line.contains("resuming a snapshot transfer"));
     let line = line.unwrap_or_else(|| panic!("it began anew\n{log}"));
@@ -278,15 +233,6 @@ fn an_interrupted_snapshot_stream_resumes() {
     assert!(from >= 3 << 20, "it went on from byte {from}");
     cluster.leader();
     cluster.assert_equal_digests();
-}
-
-/// Writes incompressible values of 1 MiB each.
-fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
-    let noise = tests::seed::noise(1 << 20);
-    for key in 0..count {
-        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * key + 1)).collect();
-        let () = redis::cmd("SET").arg(format!("noise:{key}")).arg(value).query(connection).unwrap();
-    }
 }
 
 #[test]

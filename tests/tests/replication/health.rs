@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use raft::health::{Fault, HealthView, LinkState, MemberState};
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::ask::retry;
+use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::http;
 use tests::netns::Network;
@@ -35,18 +36,14 @@ fn state(view: &HealthView, id: u64) -> MemberState {
 
 /// Waits until the views of all `nodes` satisfy `seen`. Returns every view observed while waiting.
 fn wait_for(cluster: &Cluster, nodes: &[usize], seen: impl Fn(&HealthView) -> bool) -> Vec<HealthView> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut all = Vec::new();
-    loop {
+    retry("all nodes to see it", || {
         let views: Vec<HealthView> = nodes.iter().filter_map(|index| try_view(cluster, *index)).collect();
         let done = views.len() == nodes.len() && views.iter().all(&seen);
-        assert!(done || Instant::now() < deadline, "not seen by all: {views:#?}");
-        all.extend(views);
-        if done {
-            return all;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        all.extend(views.clone());
+        if done { Ok(()) } else { Err(views) }
+    });
+    all
 }
 
 fn fault(view: &HealthView, from: u64, to: u64) -> Option<Fault> {
@@ -136,14 +133,8 @@ fn info_raft_counts_connections_to_each_node() {
 
 /// Three nodes, each in a network namespace of its own.
 fn in_namespaces() -> (Cluster, Network) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &QUICK);
     let network = Network::require(3);
-    for (index, node) in cluster.nodes.iter_mut().enumerate() {
-        node.host = network.host(index);
-        node.namespace = Some(network.name(index));
-    }
-    let mut cluster = cluster.with_http();
-    cluster.launch_all();
+    let cluster = Cluster::prepare(&[Engine::Embedded; 3], &QUICK).in_network(&network).with_http().formed();
     wait_for(&cluster, &[0, 1, 2], HealthView::is_healthy);
     (cluster, network)
 }

@@ -22,7 +22,7 @@ const SEED: u64 = 12;
 static MACHINE: Mutex<()> = Mutex::new(());
 
 fn options(engine: Engine, kinds: Vec<Kind>, dir: &Path) -> Options {
-    let seed = std::env::var("PROVE_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(SEED);
+    let seed = tests::env::number("PROVE_SEED", SEED);
     Options {
         engine,
         nodes: 3,

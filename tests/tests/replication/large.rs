@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use tests::ask::{ask, wait_within};
 use tests::cluster::{Cluster, binary};
 use tests::engine::{self, Engine};
 use tests::process;
@@ -35,10 +36,6 @@ const SETTINGS: [(&str, &str); 8] = [
     ("storage.keep_values", "0"),
     ("storage.cache_size", "8MiB"),
 ];
-
-fn fields() -> u64 {
-    std::env::var("LARGE_FIELDS").map_or(10_000_000, |text| text.parse().expect("LARGE_FIELDS is a number"))
-}
 
 fn field(number: u64) -> String {
     format!("field:{number:08}")
@@ -97,34 +94,17 @@ fn fill_stream(connection: &mut redis::Connection, count: u64) {
         let () = pipe.query(connection).unwrap();
     }
     let () = redis::cmd("XGROUP").arg("CREATE").arg("huge").arg("group").arg(0).query(connection).unwrap();
-    let mut read = redis::cmd("XREADGROUP");
-    read.arg("GROUP")
-        .arg("group")
-        .arg("consumer")
-        .arg("COUNT")
-        .arg(10_000)
-        .arg("STREAMS")
-        .arg("huge")
-        .arg(">");
-    let _entries: redis::Value = read.query(connection).unwrap();
+    ask::<()>(connection, "XREADGROUP GROUP group consumer COUNT 10000 STREAMS huge >").unwrap();
 }
 
 fn fill_hash(connection: &mut redis::Connection, count: u64) {
-    let mut next = 0;
-    while next < count {
+    for some in Vec::from_iter(0..count).chunks((FIELDS_PER_COMMAND * PIPELINE) as usize) {
         let mut pipe = redis::pipe();
-        for _ in 0..PIPELINE {
-            let command = pipe.cmd("HSET").arg("huge");
-            for number in next..(next + FIELDS_PER_COMMAND).min(count) {
-                command.arg(field(number)).arg(value(number));
-            }
-            command.ignore();
-            next += FIELDS_PER_COMMAND;
-            if next >= count {
-                break;
-            }
+        for numbers in some.chunks(FIELDS_PER_COMMAND as usize) {
+            let pairs = numbers.iter().map(|number| (field(*number), value(*number)));
+            pipe.cmd("HSET").arg("huge").arg(Vec::from_iter(pairs));
         }
-        let () = pipe.query(connection).unwrap();
+        pipe.exec(connection).unwrap();
     }
 }
 
@@ -180,17 +160,14 @@ fn digest(cluster: &Cluster, index: usize) -> (u64, String) {
     redis::cmd("RAFT.DIGEST").query(&mut connect(cluster, index)).unwrap()
 }
 
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
+fn wait_until(what: &str, is_so: impl FnMut() -> bool) {
     let began = Instant::now();
-    while !is_so() {
-        assert!(began.elapsed() < STEP_TIMEOUT, "{what}: not within {STEP_TIMEOUT:?}");
-        sleep(Duration::from_millis(200));
-    }
+    wait_within(STEP_TIMEOUT, what, is_so);
     println!("{what}: {:?}", began.elapsed());
 }
 
 fn move_huge(engine: Engine, huge: Huge) {
-    let count = fields();
+    let count = tests::env::number("LARGE_FIELDS", 10_000_000);
     let mut cluster = Cluster::start_with(&[engine; 3], &SETTINGS);
     let leader = cluster.leader();
     let (follower, away) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -220,8 +197,7 @@ fn move_huge(engine: Engine, huge: Huge) {
     let digests: Vec<_> = (0..3).map(|index| digest(&cluster, index)).collect();
     assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
     huge.check(&mut connect(&cluster, away), count);
-    cluster.stop(away);
-    cluster.launch(away);
+    cluster.restart(away);
     let starting = Watch::begin("a node, started again", cluster.pid(away));
     wait_until("it is there again", || {
         let (leader, away) = (cluster.status(leader), cluster.status(away));
@@ -232,7 +208,7 @@ fn move_huge(engine: Engine, huge: Huge) {
 
     let file = cluster.dir().join("backup");
     let dumping = Watch::begin("a follower, backed up", cluster.pid(follower));
-    let from = format!("127.0.0.1:{}", cluster.nodes[follower].port);
+    let from = cluster.address(follower);
     let most = run_watched(Command::new(binary()).args(["backup", "--from", &from]).arg(&file));
     println!("backup: {most} MiB at most, a file of {} MiB", fs::metadata(&file).unwrap().len() >> 20);
     dumping.end();
@@ -246,11 +222,7 @@ fn move_huge(engine: Engine, huge: Huge) {
 
 fn restore(engine: Engine, huge: Huge, file: &Path, content: &str, count: u64) {
     let mut cluster = Cluster::prepare(&[engine], &SETTINGS);
-    let serve = cluster.command(0);
-    let mut restore = Command::new(binary());
-    restore.arg("restore").arg(file).env("RAFT_PROXY_CLUSTER_SECRET", tests::cluster::SECRET);
-    restore.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
-    let most = run_watched(&mut restore);
+    let most = run_watched(cluster.offline_command(0, "restore").arg(file));
     println!("restore: {most} MiB at most");
     assert!(most <= MAX_GROWTH_MIB);
     cluster.launch_each();

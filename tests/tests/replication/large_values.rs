@@ -8,9 +8,10 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use redis::Connection;
-use tests::ask::{ask, wait_for};
+use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
+use tests::process::memory;
 
 const MIB: usize = 1 << 20;
 /// The timeout for the largest command.
@@ -81,8 +82,7 @@ fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
             }
         }
         assert_eq!(term(&cluster), before);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -98,26 +98,16 @@ fn commands_of_two_hundred_thousand_arguments_cause_no_election() {
 }
 
 fn many_arguments(connection: &mut Connection, count: u64) {
-    let mut command = redis::cmd("HSET");
-    command.arg("hash");
-    for n in 0..count {
-        command.arg(format!("field:{n}")).arg(n);
-    }
-    assert_eq!(command.query::<u64>(connection).unwrap(), count);
-    let mut command = redis::cmd("ZADD");
-    command.arg("sorted");
-    for n in 0..count {
-        command.arg(n).arg(format!("member:{n}"));
-    }
-    assert_eq!(command.query::<u64>(connection).unwrap(), count);
+    let fields = Vec::from_iter((0..count).map(|n| (format!("field:{n}"), n)));
+    assert_eq!(redis::cmd("HSET").arg("hash").arg(fields).query(connection), Ok(count));
+    let members = Vec::from_iter((0..count).map(|n| (n, format!("member:{n}"))));
+    assert_eq!(redis::cmd("ZADD").arg("sorted").arg(members).query(connection), Ok(count));
     assert_eq!(ask::<u64>(connection, "DEL hash sorted").unwrap(), 2);
 }
 
 /// Waits until some chunks of a large value are in the log.
 fn wait_for_chunks(cluster: &Cluster, index: usize, before: u64) {
-    wait_for("some pieces are in the log", || {
-        cluster.status(index).is_some_and(|status| status.last_log >= before + 8)
-    });
+    cluster.wait_for_status(index, "some pieces are in the log", |status| status.last_log >= before + 8);
 }
 
 #[test]
@@ -132,13 +122,11 @@ fn a_large_write_is_atomic_when_nodes_are_killed() {
     thread::scope(|scope| {
         let setting = scope.spawn(|| set(&mut connection, "first", &value));
         wait_for_chunks(&cluster, follower, before);
-        cluster.kill(follower);
-        cluster.launch(follower);
+        cluster.crash_and_restart(follower);
         setting.join().unwrap().unwrap();
     });
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     let found: Vec<u8> = redis::cmd("GET").arg("first").query(&mut connect(&cluster, follower)).unwrap();
     assert!(found == value);
     // Kill the leader during a write through a follower. The reply must be consistent with the stored value.
@@ -153,8 +141,7 @@ fn a_large_write_is_atomic_when_nodes_are_killed() {
     });
     cluster.launch(leader);
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     let found: Option<Vec<u8>> =
         redis::cmd("GET").arg("second").query(&mut connect(&cluster, through)).unwrap();
     match (outcome, found) {
@@ -166,13 +153,6 @@ fn a_large_write_is_atomic_when_nodes_are_killed() {
     let mut connection = connect(&cluster, through);
     set(&mut connection, "third", &value).unwrap();
     cluster.assert_equal_digests();
-}
-
-/// A line of `/proc/<pid>/status` in MiB.
-fn memory(pid: u32, what: &str) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with(what)).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1024
 }
 
 #[test]
@@ -187,7 +167,7 @@ fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
         (0..3).for_each(|node| fs::write(format!("/proc/{}/clear_refs", cluster.pid(node)), "5").unwrap());
         let began = Instant::now();
         let (most, ()) = beside_a_writer(&cluster, || set(&mut connection, name, &value).unwrap());
-        let peaks: Vec<u64> = (0..3).map(|node| memory(cluster.pid(node), "VmHWM")).collect();
+        let peaks: Vec<u64> = (0..3).map(|node| memory(cluster.pid(node), "VmHWM").unwrap() >> 20).collect();
         println!("{name}: {:?}, a small write took {most:?} at most, peaks {peaks:?} MiB", began.elapsed());
         assert!(peaks.iter().all(|peak| *peak < 4 * 477), "{peaks:?} MiB");
         assert!(most < MAX_WRITE_LATENCY, "a small write took {most:?}");

@@ -21,8 +21,7 @@ fn a_large_write_and_a_copy_are_prepared_in_the_background_and_survive_a_crash()
     wait_for("both were prepared", || (0..3).any(|node| cluster.log(node).matches(PREPARED).count() == 2));
     cluster.assert_equal_digests();
 
-    cluster.kill(leader);
-    cluster.launch(leader);
+    cluster.crash_and_restart(leader);
     cluster.leader();
     cluster.assert_equal_digests();
     assert_eq!(ask::<u64>(&mut cluster.connect(leader), "SCARD copy").unwrap(), MEMBERS);

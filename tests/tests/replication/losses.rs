@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 use tests::kiwi::Kiwi;
+
+use crate::copy_dir;
 
 /// A snapshot every few hundred entries.
 const FREQUENT_SNAPSHOTS: [(&str, &str); 2] =
@@ -36,7 +38,6 @@ fn inflict(loss: Loss, kiwi: &mut Kiwi, copy: &Path) {
         }
         Loss::OlderCopy => {
             kiwi.kill();
-            std::fs::remove_dir_all(kiwi.data_dir()).unwrap();
             copy_dir(copy, &kiwi.data_dir());
             kiwi.launch();
         }
@@ -45,11 +46,6 @@ fn inflict(loss: Loss, kiwi: &mut Kiwi, copy: &Path) {
             kiwi.launch();
         }
     }
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    let copied = std::process::Command::new("cp").arg("-r").arg(from).arg(to).status().unwrap();
-    assert!(copied.success());
 }
 
 fn recovers_from(loss: Loss, engine: Engine, settings: &[(&str, &str)]) {
@@ -107,17 +103,12 @@ fn is_unmarked_flush(cluster: &Cluster, victim: usize, flushes: impl Fn(&Cluster
 /// Waits for the repair, and checks that reads return the correct value or an error until then.
 fn wait_until_logged(cluster: &Cluster, victim: usize, cure: &str) {
     let mut client = cluster.connect(victim);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    wait_for(cure, || {
         let seen: Result<Option<String>, _> = redis::cmd("GET").arg("early").query(&mut client);
         let is_right = seen.as_ref().map(|value| value.as_deref() == Some("value"));
         assert!(is_right.unwrap_or(true), "{seen:?}");
-        if is_right == Ok(true) && cluster.log(victim).contains(cure) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{seen:?}\n{}", cluster.log(victim));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        is_right == Ok(true) && cluster.log(victim).contains(cure)
+    });
 }
 
 #[test]

@@ -4,52 +4,29 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use raft::status::Role;
-use tests::ask::wait_for;
-use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
+use tests::ask::{wait_for, wait_for_some};
+use tests::cli::succeeded;
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
-use tests::process;
+use tests::process::Process;
+
+use crate::copy_dir;
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
 /// For tests of the refusal that a wiped member gets if it may not rejoin under a new id.
 const NO_REJOIN: [(&str, &str); 1] = [("cluster.rejoin", "false")];
 
-fn data(cluster: &Cluster, index: usize) -> PathBuf {
-    cluster.nodes[index].dir.join("data")
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            copy_dir(&entry.path(), &target)
-        } else {
-            fs::copy(entry.path(), target).unwrap();
-        }
-    }
-}
-
-/// Replaces a directory with a copy.
-fn put_back(copy: &Path, dir: &Path) {
-    fs::remove_dir_all(dir).unwrap();
-    copy_dir(copy, dir);
-}
-
 /// Starts a node that must be rejected, waits for it to exit, and returns its output.
 fn refused(cluster: &Cluster, index: usize) -> String {
     let said = cluster.dir().join(format!("refused-{index}"));
-    let out = fs::File::create(&said).unwrap();
-    let mut command = cluster.command(index);
-    command.stdin(Stdio::piped()).stdout(out.try_clone().unwrap()).stderr(out);
-    let mut child = command.spawn().unwrap();
+    let _ = fs::remove_file(&said);
+    let node = Process::start(&mut cluster.command(index), &said).unwrap();
     let so_far = || format!("node {} was not refused:\n{}", index + 1, fs::read_to_string(&said).unwrap());
-    let status = process::wait_for_end(&mut child, WAIT_TIMEOUT, so_far);
+    let status = node.wait_for_end(WAIT_TIMEOUT, so_far);
     let text = fs::read_to_string(&said).unwrap();
     assert_eq!(status.code(), Some(1), "{text}");
     text
@@ -61,32 +38,10 @@ fn one_of_two_is_refused(cluster: &mut Cluster, reasons: [&str; 2]) {
     let before = [0, 1].map(|index| cluster.log(index).len());
     cluster.launch(0);
     let says = |index: usize, text: &str| cluster.log(index)[before[index]..].contains(text);
-    let mut refused = None;
-    wait_for("one of two is refused", || {
-        refused = (0..2).find(|index| says(*index, reasons[*index]));
-        refused.is_some()
-    });
+    let refused = wait_for_some("a refusal", || (0..2).find(|index| says(*index, reasons[*index])));
     assert!(!says(0, "ready for clients") && !says(1, "ready for clients"));
-    let refused = refused.unwrap();
     assert_eq!(cluster.wait_for_end(refused), Some(1));
     cluster.kill_unless_refused(1 - refused, reasons[1 - refused]);
-}
-
-/// Waits until a node's log contains `text`.
-fn wait_for_line(cluster: &Cluster, index: usize, text: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !cluster.log(index).contains(text) {
-        assert!(Instant::now() < deadline, "{text:?} was not said:\n{}", cluster.log(index));
-        sleep(Duration::from_millis(10));
-    }
-}
-
-fn set(cluster: &Cluster, index: usize, key: &str, value: &str) {
-    let () = redis::cmd("SET").arg(key).arg(value).query(&mut cluster.connect(index)).unwrap();
-}
-
-fn get(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
-    redis::cmd("GET").arg(key).query(&mut cluster.connect(index)).unwrap()
 }
 
 /// Commits a write on the first two nodes only, and leaves all nodes stopped.
@@ -94,7 +49,7 @@ fn write_without_the_third(cluster: &mut Cluster) {
     wait_for_data_ids(cluster);
     cluster.kill(2);
     let leader = cluster.leader();
-    set(cluster, leader, "acknowledged", "yes");
+    cluster.run(leader, "SET acknowledged yes");
     cluster.settle();
     // Stop gracefully, so that the storage is flushed to disk.
     cluster.stop(0);
@@ -103,15 +58,11 @@ fn write_without_the_third(cluster: &mut Cluster) {
 
 /// Waits until every member's data directory id is recorded, which happens together with its addresses.
 fn wait_for_data_ids(cluster: &Cluster) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     let known = |index: usize| {
         let members = cluster.members(index).unwrap_or_default();
         members.len() == cluster.nodes.len() && members.iter().all(|member| !member.resp.is_empty())
     };
-    while !(0..cluster.nodes.len()).all(known) {
-        assert!(Instant::now() < deadline, "{:?}", cluster.members(0));
-        sleep(Duration::from_millis(20));
-    }
+    wait_for("the members' addresses", || (0..cluster.nodes.len()).all(known));
     cluster.settle();
 }
 
@@ -119,7 +70,7 @@ fn wait_for_data_ids(cluster: &Cluster) {
 fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
     let mut cluster = Cluster::start_with(&THREE, &NO_REJOIN);
     write_without_the_third(&mut cluster);
-    fs::remove_dir_all(data(&cluster, 0)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     // The second node is still opening its data when the wiped node queries it.
     cluster.launch(1);
     let said = refused(&cluster, 0);
@@ -128,34 +79,34 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
     cluster.launch(2);
     cluster.leader();
     for index in [1, 2] {
-        assert_eq!(get(&cluster, index, "acknowledged").as_deref(), Some("yes"));
+        assert_eq!(cluster.get(index, "acknowledged").as_deref(), Some("yes"));
     }
     cluster.assert_equal_digests();
     // The remedy in the error message works.
-    fs::remove_dir_all(data(&cluster, 0)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     let () = redis::cmd("RAFT.NODE").arg("REMOVE").arg(1).query(&mut cluster.connect(1)).unwrap();
     let said = refused(&cluster, 0);
     assert!(said.contains("was removed from its cluster"), "{said}");
     let seed = format!("127.0.0.1:{}", cluster.nodes[1].raft_port);
-    fs::remove_dir_all(data(&cluster, 0)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     let node = &mut cluster.nodes[0];
     (node.id, node.founder) = (4, false);
     cluster.launch(0);
     let () = redis::cmd("RAFT.CLUSTER").arg("JOIN").arg(seed).query(&mut cluster.connect(0)).unwrap();
-    assert_eq!(get(&cluster, 0, "acknowledged").as_deref(), Some("yes"));
+    assert_eq!(cluster.get(0, "acknowledged").as_deref(), Some("yes"));
 }
 
 #[test]
 fn a_wiped_member_is_rejected_when_all_nodes_start_at_once() {
     let mut cluster = Cluster::start_with(&THREE, &NO_REJOIN);
     write_without_the_third(&mut cluster);
-    fs::remove_dir_all(data(&cluster, 0)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     cluster.launch(1);
     cluster.launch(2);
     let said = refused(&cluster, 0);
     assert!(said.contains("its data is lost"), "{said}");
     cluster.leader();
-    assert_eq!(get(&cluster, 2, "acknowledged").as_deref(), Some("yes"));
+    assert_eq!(cluster.get(2, "acknowledged").as_deref(), Some("yes"));
     cluster.assert_equal_digests();
 }
 
@@ -169,8 +120,7 @@ fn bootstrap_waits_until_every_member_reports_that_it_is_empty() {
             cluster.launch(*index);
         }
         for index in &first {
-            wait_for_line(
-                &cluster,
+            cluster.wait_for_log(
                 *index,
                 "this node is empty: waiting for a leader, or for every member to report",
             );
@@ -183,8 +133,8 @@ fn bootstrap_waits_until_every_member_reports_that_it_is_empty() {
         }
         cluster.launch(last);
         let leader = cluster.leader();
-        set(&cluster, leader, "k", "v");
-        assert_eq!(get(&cluster, last, "k").as_deref(), Some("v"));
+        cluster.run(leader, "SET k v");
+        assert_eq!(cluster.get(last, "k").as_deref(), Some("v"));
         cluster.assert_equal_digests();
     }
 }
@@ -282,23 +232,22 @@ fn newest_log_file(data: &Path) -> PathBuf {
 fn a_member_with_an_intact_storage_but_a_lost_or_truncated_log_does_not_vote() {
     let mut cluster = Cluster::start(&THREE);
     write_without_the_third(&mut cluster);
-    let (dir, whole) = (data(&cluster, 0), cluster.dir().join("whole"));
+    let (dir, whole) = (cluster.data_dir(0), cluster.dir().join("whole"));
     copy_dir(&dir, &whole);
     for (what, damage, sentence) in damages() {
         damage(&dir);
         let said = refused(&cluster, 0);
         assert!(said.contains(sentence), "{what}: {said}");
-        put_back(&whole, &dir);
+        copy_dir(&whole, &dir);
     }
     // With its directory restored, the node rejoins, and the acknowledged write is present.
     cluster.launch(0);
     cluster.launch(2);
-    let () = redis::cmd("SET").arg("after").arg("1").query(&mut cluster.connect(0)).unwrap();
-    assert_eq!(get(&cluster, 2, "acknowledged").as_deref(), Some("yes"));
+    cluster.run(0, "SET after 1");
+    assert_eq!(cluster.get(2, "acknowledged").as_deref(), Some("yes"));
     cluster.launch(1);
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -307,7 +256,7 @@ fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&THREE, &settings);
     let victim = (cluster.leader() + 1) % 3;
-    let (dir, older) = (data(&cluster, victim), cluster.dir().join("older"));
+    let (dir, older) = (cluster.data_dir(victim), cluster.dir().join("older"));
     cluster.stop(victim);
     copy_dir(&dir.join("data"), &older);
     cluster.launch(victim);
@@ -317,11 +266,7 @@ fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
         let noise = tests::seed::noise(4096);
         let () = redis::cmd("SET").arg(key).arg(noise).query(&mut connection).unwrap();
     }
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while cluster.status(victim).unwrap().purged < 100 {
-        assert!(Instant::now() < deadline, "{:?}", cluster.status(victim));
-        sleep(Duration::from_millis(20));
-    }
+    cluster.wait_for_status(victim, "the purge", |status| status.purged >= 100);
     for old in [false, true] {
         cluster.kill(victim);
         fs::remove_dir_all(dir.join("data")).unwrap();
@@ -330,8 +275,7 @@ fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
         }
         cluster.launch(victim);
         cluster.leader();
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     }
     // Neither snapshot nor storage: a peer supplies what the log no longer has.
     cluster.kill(victim);
@@ -340,8 +284,7 @@ fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
     }
     cluster.launch(victim);
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -351,39 +294,38 @@ fn a_rolled_back_member_is_rejected_because_the_leader_saw_a_longer_log() {
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;
     let (dir, older, newer) =
-        (data(&cluster, victim), cluster.dir().join("older"), cluster.dir().join("newer"));
+        (cluster.data_dir(victim), cluster.dir().join("older"), cluster.dir().join("newer"));
     cluster.stop(victim);
     copy_dir(&dir, &older);
     cluster.launch(victim);
     cluster.leader();
     for value in 0..20 {
-        set(&cluster, leader, "k", &value.to_string());
+        cluster.run(leader, &format!("SET k {value}"));
     }
     cluster.settle();
     cluster.kill(victim);
     copy_dir(&dir, &newer);
     // Roll back everything. Log, storage and identity agree, so only a peer can detect it.
-    put_back(&older, &dir);
+    copy_dir(&older, &dir);
     let said = refused(&cluster, victim);
     assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
     // Roll back only the log.
-    put_back(&newer, &dir);
-    put_back(&older.join("log"), &dir.join("log"));
+    copy_dir(&newer, &dir);
+    copy_dir(&older.join("log"), &dir.join("log"));
     let said = refused(&cluster, victim);
     assert!(said.contains("was truncated, or is an older copy"), "{said}");
     // Another member's log.
-    put_back(&newer, &dir);
+    copy_dir(&newer, &dir);
     let other = (leader + 2) % 3;
     cluster.stop(other);
-    put_back(&data(&cluster, other).join("log"), &dir.join("log"));
+    copy_dir(&cluster.data_dir(other).join("log"), &dir.join("log"));
     let said = refused(&cluster, victim);
     assert!(said.contains("they come from different copies"), "{said}");
-    put_back(&newer, &dir);
+    copy_dir(&newer, &dir);
     cluster.launch(victim);
     cluster.launch(other);
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -392,41 +334,30 @@ fn a_rolled_back_member_that_cannot_reach_the_leader_exits_on_contact_and_the_le
     wait_for_data_ids(&cluster);
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;
-    let (dir, older) = (data(&cluster, victim), cluster.dir().join("older"));
+    let (dir, older) = (cluster.data_dir(victim), cluster.dir().join("older"));
     cluster.stop(victim);
     copy_dir(&dir, &older);
     cluster.launch(victim);
     for value in 0..20 {
-        set(&cluster, leader, "k", &value.to_string());
+        cluster.run(leader, &format!("SET k {value}"));
     }
     cluster.settle();
     assert_eq!(cluster.leader(), leader);
     let term = cluster.status(leader).unwrap().term;
     cluster.kill(victim);
-    put_back(&older, &dir);
+    copy_dir(&older, &dir);
     // The node cannot reach the leader, but the leader can reach it.
     cluster.link(leader).cut_from(cluster.nodes[victim].id);
     let said = refused(&cluster, victim);
     assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
     // The leader must survive: openraft stops a leader whose follower reverts acknowledged entries.
-    set(&cluster, leader, "k", "after");
+    cluster.run(leader, "SET k after");
     let status = cluster.status(leader).unwrap();
     assert_eq!((status.role, status.term), (Role::Leader, term));
 }
 
-fn backup(cluster: &Cluster, file: &Path) {
-    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
-    let output = Command::new(binary()).args(["backup", "--from", &address]).arg(file).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-}
-
 fn restore(cluster: &Cluster, index: usize, file: &Path) {
-    let serve = cluster.command(index);
-    let mut command = Command::new(binary());
-    command.arg("restore").arg(file).stdin(Stdio::null()).env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
-    command.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    succeeded(cluster.offline_command(index, "restore").arg(file).output().unwrap());
 }
 
 #[test]
@@ -435,10 +366,10 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     let files = tempfile::tempdir().unwrap();
     let (first, second) = (files.path().join("first"), files.path().join("second"));
     let source = Cluster::start(&[Engine::Embedded]);
-    set(&source, 0, "k", "1");
-    backup(&source, &first);
-    set(&source, 0, "k", "2");
-    backup(&source, &second);
+    source.run(0, "SET k 1");
+    source.backup(0, &first);
+    source.run(0, "SET k 2");
+    source.backup(0, &second);
     drop(source);
     // With an explicit cluster id, the id does not distinguish the backups.
     let mut cluster = Cluster::prepare(&THREE, &[("cluster.id", "restored")]);
@@ -454,12 +385,12 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     (0..3).for_each(|index| cluster.kill_unless_refused(index, refusal));
     // One node was not restored.
     for index in 0..3 {
-        fs::remove_dir_all(data(&cluster, index)).unwrap();
+        fs::remove_dir_all(cluster.data_dir(index)).unwrap();
     }
     restore(&cluster, 0, &second);
     fs::remove_file(cluster.log_path(1)).unwrap();
     cluster.launch(1);
-    wait_for_line(&cluster, 1, "or for every member to report");
+    cluster.wait_for_log(1, "or for every member to report");
     let reasons = [
         "this node was restored from a backup, and it was not",
         "it was restored from a backup, and this node was not",
@@ -467,19 +398,19 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     one_of_two_is_refused(&mut cluster, reasons);
     // All nodes are restored from the same backup.
     for index in 0..3 {
-        let _ = fs::remove_dir_all(data(&cluster, index));
+        let _ = fs::remove_dir_all(cluster.data_dir(index));
         restore(&cluster, index, &second);
     }
     cluster.launch_all();
-    assert_eq!(get(&cluster, 2, "k").as_deref(), Some("2"));
-    set(&cluster, 0, "k", "3");
+    assert_eq!(cluster.get(2, "k").as_deref(), Some("2"));
+    cluster.run(0, "SET k 3");
     wait_for_data_ids(&cluster);
     // A member that has already run cannot be restored again.
     let victim = (cluster.leader() + 1) % 3;
     let other = (victim + 1) % 3;
     cluster.kill(victim);
     cluster.kill(other);
-    fs::remove_dir_all(data(&cluster, victim)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(victim)).unwrap();
     restore(&cluster, victim, &second);
     let said = refused(&cluster, victim);
     assert!(said.contains("its data is lost"), "{said}");
@@ -492,7 +423,7 @@ fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() 
     cluster.nodes[2].founder = false;
     cluster.launch(1);
     cluster.nodes[2].founder = true;
-    wait_for_line(&cluster, 1, "or for every member to report");
+    cluster.wait_for_log(1, "or for every member to report");
     let reasons = [
         "its cluster.members are {1, 2}, and this node's are {1, 2, 3}",
         "its cluster.members are {1, 2, 3}, and this node's are {1, 2}",
@@ -506,15 +437,12 @@ fn nodes_killed_during_bootstrap_still_form_their_cluster() {
     for round in 0..3 {
         cluster.launch_each();
         sleep(Duration::from_millis(40 * round));
-        for index in 0..3 {
-            cluster.kill(index);
-        }
+        cluster.kill_all();
     }
     cluster.launch_each();
-    wait_for_line(&cluster, 0, "ready for clients");
+    cluster.wait_for_log(0, "ready for clients");
     let leader = cluster.leader();
     assert_eq!(cluster.status(leader).unwrap().role, Role::Leader);
-    set(&cluster, leader, "k", "v");
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.run(leader, "SET k v");
+    cluster.assert_equal_when_settled();
 }

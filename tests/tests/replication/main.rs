@@ -35,3 +35,21 @@ mod unequal;
 mod upgrading;
 mod voiding;
 mod work;
+
+use std::path::Path;
+use std::process::Command;
+
+/// Replaces `to`, if it exists, with a copy of a directory.
+fn copy_dir(from: &Path, to: &Path) {
+    let _ = std::fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-aT").args([from, to]).status().unwrap().success());
+}
+
+/// Writes incompressible values of 1 MiB each.
+fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
+    let noise = tests::seed::noise(1 << 20);
+    for key in 0..count {
+        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * key + 1)).collect();
+        redis::cmd("SET").arg(format!("noise:{key}")).arg(value).exec(connection).unwrap();
+    }
+}

@@ -1,29 +1,20 @@
 //! A cluster moves from Kiwis to the embedded storage and back, one node after the other, while clients write.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
+use tests::ask::wait_within;
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
 /// Waits until a node's storage is healthy, of the given kind, and nearly caught up.
 fn wait_for_storage(cluster: &Cluster, index: usize, kind: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT * 2;
-    loop {
-        let status = cluster.status(index);
-        let is_there = |applied: u64| {
-            let others = (0..3).filter_map(|other| cluster.status(other)).map(|status| status.applied);
-            others.max().is_some_and(|most| most <= applied + 500)
-        };
-        if status.as_ref().is_some_and(|status| {
-            status.storage.ok && status.storage_kind == kind && is_there(status.applied)
-        }) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{status:#?}\n{}", cluster.log(index));
-        sleep(Duration::from_millis(50));
-    }
+    let newest = || (0..3).filter_map(|other| Some(cluster.status(other)?.applied)).max();
+    wait_within(WAIT_TIMEOUT * 2, kind, || {
+        cluster.status(index).is_some_and(|status| {
+            status.storage.ok
+                && status.storage_kind == kind
+                && newest().is_some_and(|most| most <= status.applied + 500)
+        })
+    });
 }
 
 /// Migrates from Kiwi to embedded and back under writes, alternating graceful stops with `kill -9`.
@@ -46,9 +37,7 @@ fn migrate_there_and_back(engine: Engine, settings: &[(&str, &str)]) {
         }
     }
     let history = writers.finish();
-    println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     for index in 0..3 {
         history.check(&mut cluster.connect(index));
         let restored = cluster.log(index).matches("is restored from it").count();

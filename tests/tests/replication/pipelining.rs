@@ -12,7 +12,7 @@ use tests::engine::{self, Engine};
 use tests::raw::Client;
 use tests::stop_guard::StopGuard;
 
-use crate::partial_faults::{elect, metric};
+use crate::partial_faults::metric;
 
 #[test]
 #[ignore = "make test-all: load"]
@@ -27,9 +27,7 @@ fn entries_are_sent_before_earlier_ones_are_acknowledged_only_from_the_threshold
             ("raft.election_timeout_max", "7s"),
             ("raft.request_timeout", "30s"),
         ];
-        let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http();
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        let cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http().formed();
         let leader = cluster.leader();
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         let of_peer = |name| {
@@ -37,8 +35,7 @@ fn entries_are_sent_before_earlier_ones_are_acknowledged_only_from_the_threshold
             metric(&cluster, leader, &format!("raft_proxy_network_peer_{name}{{to=\"{id}\"}}")) as usize
         };
         wait_for("a known round-trip time", || of_peer("round_trip_time_seconds_count") >= 5);
-        let mut clients: Vec<Client> =
-            (0..WRITERS).map(|_| Client::connect(cluster.nodes[leader].port)).collect();
+        let mut clients: Vec<Client> = (0..WRITERS).map(|_| cluster.client(leader)).collect();
         clients.iter_mut().for_each(|client| client.check(&[("SET warm up", "+OK"), ("WAIT 2 0", ":2")]));
 
         followers.iter().for_each(|follower| cluster.signal(*follower, Signal::SIGSTOP));
@@ -63,7 +60,6 @@ fn writes_around_the_frame_size_apply_once_under_load_a_transfer_and_a_leader_ki
     engine::on_each(|engine| {
         let settings = [("raft.health_interval", "200ms"), ("raft.request_timeout", "30s")];
         let mut cluster = Cluster::start_distant(&[engine; 3], &settings, Duration::from_millis(10));
-        cluster.wait_for_newest_version();
         let first = cluster.leader();
         let (port, second) = (cluster.nodes[first].port, (first + 1) % 3);
         let (stop, writes) = (&AtomicBool::new(false), &AtomicUsize::new(0));
@@ -88,7 +84,7 @@ fn writes_around_the_frame_size_apply_once_under_load_a_transfer_and_a_leader_ki
                 client.call(&[b"SET", b"large", &vec![b'x'; size]]);
                 client.check(&[("STRLEN large", &format!(":{size}"))]);
             }
-            elect(&cluster, second);
+            cluster.elect(second);
             await_writes();
             cluster.kill(second);
             await_writes();

@@ -1,7 +1,7 @@
 //! A node whose scripts compute different results is detected and rebuilt. `PLANT_FORMAT` changes a node's
 //! `string.format`, as a different libc might (`adapter/lua/src/fault_injection.rs`).
 
-use tests::ask::{ask, wait_for};
+use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 
@@ -16,8 +16,7 @@ fn planted(engines: &[Engine]) -> Cluster {
     cluster.may_diverge = true;
     let differs = engines.len().min(PLANTED + 1) - 1;
     cluster.nodes[differs].environment.push((PLANT.0.to_owned(), PLANT.1.to_owned()));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     cluster
 }
 
@@ -28,26 +27,17 @@ fn write_formatted(cluster: &Cluster, through: usize, key: &str) {
     let () = eval.arg(source).arg(1).arg(key).arg("0.5").query(&mut cluster.connect(through)).unwrap();
 }
 
-fn has_lead(cluster: &Cluster, leads: bool) {
-    let target = if leads { PLANTED } else { 0 };
-    if cluster.leader() != target {
-        let line = format!("RAFT.TRANSFER_LEADER {}", target + 1);
-        let () = ask(&mut cluster.connect(target), &line).unwrap();
-    }
-    wait_for("the chosen leader", || cluster.leader() == target);
-}
-
 fn wait_until_rebuilt(cluster: &Cluster, reason: &str) {
-    wait_for("the rebuild", || cluster.log(PLANTED).contains("the storage has been rebuilt"));
+    cluster.wait_for_log(PLANTED, "the storage has been rebuilt");
     let log = cluster.log(PLANTED);
     assert!(log.lines().any(|line| line.contains(FOUND) && line.contains(reason)), "{log}");
     cluster.leader();
-    assert_eq!(ask::<String>(&mut cluster.connect(PLANTED), "GET differs").unwrap(), "0.50");
+    assert_eq!(cluster.get(PLANTED, "differs").unwrap(), "0.50");
 }
 
 fn wait_for_warnings(cluster: &Cluster, nodes: [usize; 2]) {
     for node in nodes {
-        wait_for("a warning", || cluster.log(node).contains("no majority agrees on either result"));
+        cluster.wait_for_log(node, "no majority agrees on either result");
     }
 }
 
@@ -57,16 +47,14 @@ fn a_node_whose_string_format_differs_is_found_and_rebuilt() {
     engine::on_each(|engine| {
         for leads in [false, true] {
             let cluster = planted(&[engine; 3]);
-            has_lead(&cluster, leads);
+            cluster.elect(if leads { PLANTED } else { 0 });
             let mut connection = cluster.connect(0);
             let () = ask(&mut connection, "EVAL return(redis.call('SET','same',string.format('%d',1))) 0")
                 .unwrap();
-            cluster.settle();
-            cluster.assert_equal_digests();
+            cluster.assert_equal_when_settled();
             write_formatted(&cluster, 0, "differs");
             wait_until_rebuilt(&cluster, "(EVAL) had different effects on nodes [1, 2]");
-            cluster.settle();
-            cluster.assert_equal_digests();
+            cluster.assert_equal_when_settled();
         }
     });
 }
@@ -87,13 +75,12 @@ fn a_node_with_diverged_data_is_detected_after_a_restart_and_rebuilt() {
         cluster.launch(0);
         // The first pass would otherwise start after five minutes.
         cluster.leader();
-        ask::<()>(&mut cluster.connect(1), "CONFIG SET raft.compare_interval 1s").unwrap();
+        cluster.run(1, "CONFIG SET raft.compare_interval 1s");
         wait_until_rebuilt(&cluster, "nodes [1, 2] have different content");
         for node in 0..3 {
             write_formatted(&cluster, node, "last");
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 

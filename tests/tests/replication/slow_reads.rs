@@ -15,7 +15,7 @@ fn assert_no_election(engine: Engine, fields: usize, request: &str, repeats: usi
     let cluster = Cluster::start(&[engine; 3]);
     let leader = cluster.leader();
     let connect = |_| {
-        let mut client = Client::connect(cluster.nodes[leader].port);
+        let mut client = cluster.client(leader);
         client.check(&[("PING", "+PONG")]);
         client
     };

@@ -9,6 +9,7 @@ use std::time::UNIX_EPOCH;
 
 use raft::version::{CURRENT, PREVIOUS};
 use tests::ask::{ask, wait_for};
+use tests::cli::{stderr, succeeded};
 use tests::clock_shim::ClockShim;
 use tests::cluster::{Cluster, beside_tests, binary};
 use tests::engine::Engine;
@@ -187,11 +188,8 @@ fn generate_fixtures() {
             let applied = cluster.status(0).unwrap().applied;
             wait_for("the archive", || backup_info(&cluster, "backup_archived_index") >= applied);
             wait_for("a sample", || has_metric_history(&cluster));
-            let from = format!("127.0.0.1:{}", cluster.nodes[0].port);
-            let taken =
-                Command::new(binary()).args(["backup", "--force", "--from", &from]).arg(&file).output();
-            let taken = taken.unwrap();
-            assert!(taken.status.success(), "{}", String::from_utf8_lossy(&taken.stderr));
+            let (from, file) = (cluster.address(0), file.to_str().unwrap());
+            succeeded(tests::cli::run(&["backup", "--force", "--from", &from, file]));
         }
         if kept == CRASHED {
             cluster.kill(0)
@@ -405,7 +403,7 @@ fn backups_of_earlier_versions_are_restored() {
             .arg(&config)
             .output()
             .unwrap();
-        assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+        assert!(restored.status.success(), "{}", stderr(&restored));
         tar(&["xzf", version.join(format!("{kept}.tar.gz")).to_str().unwrap(), "./digest"], &dir);
         cluster.launch_all();
         cluster.wait_for_newest_version();

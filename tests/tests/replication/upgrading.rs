@@ -51,73 +51,68 @@ fn a_new_cluster_accepts_every_command_immediately() {
 #[test]
 #[ignore = "make test-all: load"]
 fn a_rolling_upgrade_under_load_can_be_rolled_back_until_it_is_finalized() {
-    engine::on_each(upgrade);
-}
-
-fn upgrade(engine: Engine) {
-    let mut cluster = Cluster::prepare(&[engine; 3], &[("raft.snapshot_log_bytes", "1MiB")]);
-    for node in &mut cluster.nodes {
-        node.speaks = Some(BEFORE);
-    }
-    cluster.launch_all();
-    let writers = Ledgers::start(6, &cluster.ports());
-    writers.wait_for(200);
-    assert_eq!(versions(&cluster, 0), Some((BEFORE, BEFORE)));
-
-    // Upgrade node by node. The cluster version cannot advance while an old node remains.
-    for index in 0..3 {
-        replace_program(&mut cluster, index, None);
-        writers.wait_for(200);
-        if index < 2 {
-            let leader = cluster.leader();
-            let answer = finalize(&cluster, index);
-            if cluster.nodes[leader].speaks.is_some() {
-                assert_eq!(
-                    answer,
-                    Ok(Value::SimpleString("OK 7".to_owned())),
-                    "there is nothing newer to it"
-                );
-            } else {
-                let error = answer.unwrap_err();
-                assert!(
-                    error.contains(&format!("versions up to {BEFORE}, not {NEWEST}: upgrade it first")),
-                    "{error}"
-                );
-            }
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::prepare(&[engine; 3], &[("raft.snapshot_log_bytes", "1MiB")]);
+        for node in &mut cluster.nodes {
+            node.speaks = Some(BEFORE);
         }
-        assert_eq!(versions(&cluster, index), Some((BEFORE, NEWEST)));
-    }
+        cluster.launch_all();
+        let writers = Ledgers::start(6, &cluster.ports());
+        writers.wait_for(200);
+        assert_eq!(versions(&cluster, 0), Some((BEFORE, BEFORE)));
 
-    // Roll one node back with the data written since its upgrade, then upgrade it again.
-    replace_program(&mut cluster, 1, Some(BEFORE));
-    writers.wait_for(200);
-    assert_eq!(versions(&cluster, 1), Some((BEFORE, BEFORE)));
-    replace_program(&mut cluster, 1, None);
-    writers.wait_for(200);
+        // Upgrade node by node. The cluster version cannot advance while an old node remains.
+        for index in 0..3 {
+            replace_program(&mut cluster, index, None);
+            writers.wait_for(200);
+            if index < 2 {
+                let leader = cluster.leader();
+                let answer = finalize(&cluster, index);
+                if cluster.nodes[leader].speaks.is_some() {
+                    assert_eq!(
+                        answer,
+                        Ok(Value::SimpleString("OK 7".to_owned())),
+                        "there is nothing newer to it"
+                    );
+                } else {
+                    let error = answer.unwrap_err();
+                    assert!(
+                        error.contains(&format!("versions up to {BEFORE}, not {NEWEST}: upgrade it first")),
+                        "{error}"
+                    );
+                }
+            }
+            assert_eq!(versions(&cluster, index), Some((BEFORE, NEWEST)));
+        }
 
-    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 8".to_owned())));
-    for index in 0..3 {
-        wait_for("the new version on all nodes", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
-    }
-    assert_eq!(
-        finalize(&cluster, 2),
-        Ok(Value::SimpleString("OK 8".to_owned())),
-        "a second time changes nothing"
-    );
-    writers.wait_for(200);
+        // Roll one node back with the data written since its upgrade, then upgrade it again.
+        replace_program(&mut cluster, 1, Some(BEFORE));
+        writers.wait_for(200);
+        assert_eq!(versions(&cluster, 1), Some((BEFORE, BEFORE)));
+        replace_program(&mut cluster, 1, None);
+        writers.wait_for(200);
 
-    // After finalization, a rollback fails with a clear error, and the attempt loses no data.
-    assert_refuses_to_start(&mut cluster, 1, None, Some(BEFORE));
-    cluster.launch(1);
-    cluster.leader();
-    writers.wait_for(200);
+        assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 8".to_owned())));
+        for index in 0..3 {
+            wait_for("the new version on all nodes", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
+        }
+        assert_eq!(
+            finalize(&cluster, 2),
+            Ok(Value::SimpleString("OK 8".to_owned())),
+            "a second time changes nothing"
+        );
+        writers.wait_for(200);
 
-    let ledger = writers.finish();
-    for index in 0..3 {
-        ledger.check(&mut cluster.connect(index));
-    }
-    cluster.settle();
-    cluster.assert_equal_digests();
+        // After finalization, a rollback fails with a clear error, and the attempt loses no data.
+        assert_refuses_to_start(&mut cluster, 1, None, Some(BEFORE));
+        cluster.launch(1);
+        cluster.leader();
+        writers.wait_for(200);
+
+        let ledger = writers.finish();
+        ledger.check_all(&cluster);
+        cluster.assert_equal_when_settled();
+    });
 }
 
 #[test]
@@ -177,7 +172,7 @@ fn upgrade_and_roll_back(previous: Option<PathBuf>) {
     let writers = Ledgers::start(6, &cluster.ports());
     // Returns the number of subscribers that a script sees. All nodes must store the same.
     let run_script = |cluster: &Cluster, index: usize| {
-        let mut subscriber = tests::raw::Client::connect(cluster.nodes[index].port);
+        let mut subscriber = cluster.client(index);
         let channel = rand::random::<u64>();
         subscriber.ask(&format!("SUBSCRIBE {channel}"));
         let script = "EVAL redis.call('RPUSH','l',redis.call('TIME')[2],redis.call('TIME')[2],redis.call('PUBLISH',ARGV[1],'m')) 0";
@@ -190,16 +185,15 @@ fn upgrade_and_roll_back(previous: Option<PathBuf>) {
         cluster.nodes[index].program = previous.clone().filter(|_| !is_upgrade);
         replace_program(&mut cluster, index, speaks.filter(|_| !is_upgrade));
         if is_upgrade {
-            ask::<()>(&mut cluster.connect(index), "CONFIG SET raft.compare_interval 1s").unwrap();
+            cluster.run(index, "CONFIG SET raft.compare_interval 1s");
         }
         writers.wait_for(200);
         assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [1; 3]);
         write_collections(&cluster, index);
-        ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild +sentinel|masters")
-            .unwrap();
+        cluster.run(index, "ACL SETUSER app +raft.node|rebuild +sentinel|masters");
         assert_eq!(versions(&cluster, index).unwrap().0, BEFORE);
         if cluster.leader() != index {
-            ask::<()>(&mut cluster.connect(index), "RAFT.TIMEOUT_NOW").unwrap();
+            cluster.run(index, "RAFT.TIMEOUT_NOW");
         }
         writers.wait_for(200);
     }
@@ -242,7 +236,7 @@ fn a_node_that_joined_before_finalization_can_be_rolled_back() {
     let new = cluster.add(Engine::Embedded);
     cluster.launch(new);
     let join = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
-    ask::<()>(&mut cluster.connect(new), &join).unwrap();
+    cluster.run(new, &join);
     write_collections(&cluster, new);
     cluster.nodes[new].program = Some(previous_release());
     replace_program(&mut cluster, new, None);
@@ -262,7 +256,7 @@ fn each_release_is_rebuilt_from_the_other() {
     for (index, source) in [(0, 1), (1, 0)] {
         write_collections(&cluster, 2);
         let rebuild = format!("RAFT.NODE REBUILD {}", cluster.nodes[source].id);
-        ask::<()>(&mut cluster.connect(index), &rebuild).unwrap();
+        cluster.run(index, &rebuild);
         wait_for("the rebuild", || cluster.metric(index, "storage_repairs_total") == 1.0);
     }
     write_collections(&cluster, 2);

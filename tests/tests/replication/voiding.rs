@@ -5,16 +5,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use redis::Connection;
-use serde_json::Value;
 use tempfile::TempDir;
 use tests::ask::{ask, wait_for, words};
+use tests::cli::json;
 use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::engine::{self, Engine};
 use tests::http;
 use tests::process::memory;
 use tests::solo::Solo;
-
-use crate::partial_faults::data_dir;
 
 const PARKED: &str = "this node is parked";
 const PASSWORD: &str = "the-password";
@@ -28,8 +26,7 @@ fn start(engines: &[Engine], victims: &[usize], settings: &[(&str, &str)]) -> Cl
     for victim in victims {
         cluster.nodes[*victim].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
     }
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     cluster
 }
 
@@ -45,7 +42,7 @@ fn supervise(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster, usize
     let (deadline, mut deaths) = (Instant::now() + 4 * WAIT_TIMEOUT, 0);
     while !is_done(cluster, deaths) {
         assert!(Instant::now() < deadline, "waited for {what}, through {deaths} deaths");
-        for node in running(cluster) {
+        for node in cluster.running() {
             match memory(cluster.pid(node), "VmRSS") {
                 Some(bytes) if bytes <= MEMORY_CAP => continue,
                 Some(_) => cluster.kill(node),
@@ -58,10 +55,6 @@ fn supervise(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster, usize
     }
 }
 
-fn running(cluster: &Cluster) -> Vec<usize> {
-    (0..cluster.nodes.len()).filter(|node| cluster.runs(*node)).collect()
-}
-
 fn alarm(cluster: &Cluster, node: usize) -> Option<String> {
     cluster.status(node)?.alarms.into_iter().find(|alarm| alarm.is_parked()).map(|alarm| alarm.detail)
 }
@@ -72,7 +65,7 @@ fn until_parked(cluster: &mut Cluster) -> (usize, String) {
     let is_parked = |cluster: &Cluster, node: usize| cluster.log(node).contains(PARKED);
     supervise(cluster, "the nodes to park", |cluster, _| {
         let rest: Vec<usize> =
-            running(cluster).into_iter().filter(|node| !is_parked(cluster, *node)).collect();
+            cluster.running().into_iter().filter(|node| !is_parked(cluster, *node)).collect();
         let is_idle = |node: &usize| {
             cluster
                 .status(*node)
@@ -82,8 +75,8 @@ fn until_parked(cluster: &mut Cluster) -> (usize, String) {
     });
     // A login needs the users, which may be on a Kiwi that is not connected yet.
     let is_connected = |node| cluster.status(node).is_some_and(|status| status.storage.ok);
-    wait_for("the storages", || running(cluster).into_iter().all(is_connected));
-    let node = running(cluster).into_iter().find(|node| is_parked(cluster, *node)).unwrap();
+    wait_for("the storages", || cluster.running().into_iter().all(is_connected));
+    let node = cluster.running().into_iter().find(|node| is_parked(cluster, *node)).unwrap();
     let alarm = alarm(cluster, node).unwrap();
     (node, alarm.split_once(" command ").unwrap().1.split(' ').next().unwrap().to_owned())
 }
@@ -96,11 +89,6 @@ fn ctl(cluster: &Cluster, node: usize, line: &str) -> Output {
     run(&format!("ctl --json --addr 127.0.0.1:{} {line}", cluster.nodes[node].port))
 }
 
-fn json(output: Output) -> Value {
-    assert!(output.status.success(), "{output:?}");
-    serde_json::from_slice(&output.stdout).unwrap()
-}
-
 fn assert_fails(output: Output, reason: &str) {
     assert!(!output.status.success() && format!("{output:?}").contains(reason), "{reason}: {output:?}");
 }
@@ -108,7 +96,7 @@ fn assert_fails(output: Output, reason: &str) {
 /// Checks that every node has applied the harmless commands once, and has this value at the planted command's key.
 fn assert_content(cluster: &Cluster, value: Option<&str>) {
     cluster.leader();
-    for node in running(cluster) {
+    for node in cluster.running() {
         let read: (u64, Option<String>, u64) =
             ask(&mut cluster.connect(node), "MGET before hidden-key after").unwrap();
         assert_eq!(read, (1, value.map(str::to_owned), 1));
@@ -117,7 +105,7 @@ fn assert_content(cluster: &Cluster, value: Option<&str>) {
 }
 
 fn restart_all(cluster: &mut Cluster) {
-    running(cluster).into_iter().for_each(|node| cluster.kill(node));
+    cluster.kill_all();
     cluster.launch_all();
 }
 
@@ -142,7 +130,8 @@ fn a_planted_fault_is_voided(engines: &[Engine], fault: &str, settings: &[(&str,
         http::get(cluster.http(node), "/readyz?verbose").body.contains("[!]parked critical")
     });
     assert_eq!(["/livez", "/readyz"].map(|path| http::get(cluster.http(node), path).status), [200, 503]);
-    let shown = running(&cluster)
+    let shown = cluster
+        .running()
         .into_iter()
         .map(|node| format!("{:?}", ctl(&cluster, node, "--user operator health")));
     for text in shown.chain([cluster.log(node)]) {
@@ -187,8 +176,7 @@ fn an_abort_in_a_chunked_write_is_voided_also_for_new_members_and_rebuilt_storag
     let mut client = cluster.connect(0);
     plant(&mut client, words(&format!("MSET large {} hidden-key fault:abort", "x".repeat(3 << 20))));
     let (_, position) = until_parked(&mut cluster);
-    cluster.stop(0);
-    cluster.launch(0);
+    cluster.restart(0);
     wait_for("the node to park again", || alarm(&cluster, 0).is_some());
     json(ctl(&cluster, 0, &format!("void {position}")));
     assert_content(&cluster, None);
@@ -196,7 +184,7 @@ fn an_abort_in_a_chunked_write_is_voided_also_for_new_members_and_rebuilt_storag
     if cluster.nodes[0].engine.is_kiwi() {
         cluster.settle();
         let () = ask(&mut cluster.kiwi(0).connect(), "FLUSHALL").unwrap();
-        wait_for("a rebuild from the log", || cluster.log(0).contains("the storage has been rebuilt"));
+        cluster.wait_for_log(0, "the storage has been rebuilt");
     }
     let new = cluster.add(Engine::Embedded);
     let seed = format!("127.0.0.1:{}", cluster.nodes[0].raft_port);
@@ -253,7 +241,7 @@ fn an_absent_member_that_had_applied_it_and_the_archive_follow_the_decision() {
     assert_content(&cluster, None);
 
     cluster.launch(0);
-    wait_for("the rebuild", || cluster.log(0).contains("the storage has been rebuilt"));
+    cluster.wait_for_log(0, "the storage has been rebuilt");
     assert_content(&cluster, None);
 
     let (index, digest): (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
@@ -282,7 +270,7 @@ fn a_node_that_is_killed_repeatedly_on_a_harmless_entry_resumes_by_itself() {
     let () = ask(&mut client, "SET hidden-key fault:abort").unwrap();
     // A death is recorded only if its run begins with an entry that was in the log at the start. The server log cannot
     // tell: an abort may lose its last lines.
-    let (crash_file, mut recorded) = (data_dir(&cluster, 2).join("applying"), 0);
+    let (crash_file, mut recorded) = (cluster.data_dir(2).join("applying"), 0);
     wait_for("three recorded deaths", || {
         cluster.launch(2);
         assert_eq!(cluster.wait_for_end(2), None);

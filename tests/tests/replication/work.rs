@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use tests::cluster::{Cluster, beside_tests};
 use tests::engine::Engine;
 use tests::process::sleeps;
-use tests::raw::Client;
 
 const OPERATIONS: u32 = 500;
 /// A value size that dwarfs all other allocations.
@@ -107,7 +106,7 @@ fn a_single_clients_writes_and_reads_stay_within_their_cost_budget() {
         node.environment.push(("ALLOCATIONS".to_owned(), file));
     }
     cluster.launch_all();
-    let mut client = Client::connect(cluster.nodes[cluster.leader()].port);
+    let mut client = cluster.client(cluster.leader());
     let [(set, get), (large_set, large_get)] = [100, LARGE].map(|length| {
         let value = vec![b'x'; length];
         let set = each(&cluster, |n| {

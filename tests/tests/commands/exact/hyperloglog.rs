@@ -2,8 +2,9 @@
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use tests::differential::split;
 
-use super::{Bench, words};
+use super::Bench;
 
 /// HyperLogLogs that are filled side by side.
 const KEYS: usize = 4;
@@ -19,30 +20,30 @@ fn sparse_and_dense_values_and_counts_match_redis() {
         let key = format!("e{}", chance.random_range(0..KEYS));
         // Batches start small, to cover the sparse encoding at each length, and then grow.
         let most = 1 << (number * 11 / CALLS);
-        let mut call = words(&format!("PFADD {key}"));
+        let mut call = split(&format!("PFADD {key}"));
         call.extend((0..chance.random_range(0..=most)).map(|_| {
             let length = chance.random_range(0..20);
             (0..length).map(|_| chance.random()).collect::<Vec<u8>>()
         }));
         bench.same(&call);
-        bench.same(&words(&format!("GET {key}")));
+        bench.same(&split(&format!("GET {key}")));
         if chance.random_ratio(1, 4) {
             // Count a copy, because Redis caches the cardinality in the value.
-            bench.same(&words(&format!("COPY {key} copy REPLACE")));
-            bench.same(&words("PFCOUNT copy"));
-            bench.same(&words("PFCOUNT e0 e1 e2 none"));
+            bench.same(&split(&format!("COPY {key} copy REPLACE")));
+            bench.same(&split("PFCOUNT copy"));
+            bench.same(&split("PFCOUNT e0 e1 e2 none"));
         }
         if chance.random_ratio(1, 10) {
             let (one, other) = (chance.random_range(0..KEYS), chance.random_range(0..KEYS));
-            bench.same(&words(&format!("PFMERGE merged e{one} e{other}")));
-            bench.same(&words("GET merged"));
+            bench.same(&split(&format!("PFMERGE merged e{one} e{other}")));
+            bench.same(&split("GET merged"));
             if chance.random() {
-                bench.same(&words("DEL merged"));
+                bench.same(&split("DEL merged"));
             }
         }
     }
     for key in 0..KEYS {
-        bench.same(&words(&format!("PFDEBUG ENCODING e{key}")));
-        bench.same(&words(&format!("PFDEBUG GETREG e{key}")));
+        bench.same(&split(&format!("PFDEBUG ENCODING e{key}")));
+        bench.same(&split(&format!("PFDEBUG GETREG e{key}")));
     }
 }

@@ -5,8 +5,6 @@ mod hyperloglog;
 mod order;
 mod places;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use adapter::Reply;
 use raft_proxy::resp::reply::Protocol;
 use tests::differential::Call;
@@ -31,7 +29,7 @@ impl Bench {
 
     /// The replies of both sides, ours first.
     fn ask(&mut self, call: &Call) -> (Frame, Frame) {
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+        let now_ms = tests::differential::now_ms();
         let reply: Reply = self.ours.apply(call, now_ms, 1);
         (frame_of(&reply, Protocol::Resp3), self.redis.call(call))
     }
@@ -40,9 +38,4 @@ impl Bench {
         let (ours, theirs) = self.ask(call);
         assert!(ours == theirs, "{}: {ours:?}, and Redis {theirs:?}", tests::differential::show(call));
     }
-}
-
-/// Splits a command line into arguments.
-fn words(line: &str) -> Call {
-    line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }

@@ -3,10 +3,10 @@
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tests::cluster::Cluster;
+use tests::differential::split;
 use tests::engine::Engine;
-use tests::raw::Client;
 
-use super::{Bench, words};
+use super::Bench;
 
 #[test]
 #[ignore = "make test-all: slow"]
@@ -22,7 +22,7 @@ fn small_hashes_and_integer_sets_come_in_the_order_of_redis() {
             1 => [format!("HSETNX h f{name} {value}"), format!("SMOVE s t {name}")],
             _ => [format!("HSET h f{name} {value}"), format!("SADD s {name}")],
         };
-        calls.iter().for_each(|call| bench.same(&words(call)));
+        calls.iter().for_each(|call| bench.same(&split(call)));
         if step % 50 == 49 {
             let reads = [
                 "HKEYS h",
@@ -35,7 +35,7 @@ fn small_hashes_and_integer_sets_come_in_the_order_of_redis() {
                 "SUNIONSTORE u s t",
                 "SSCAN u 0",
             ];
-            reads.iter().for_each(|call| bench.same(&words(call)));
+            reads.iter().for_each(|call| bench.same(&split(call)));
         }
     }
 }
@@ -44,20 +44,18 @@ fn small_hashes_and_integer_sets_come_in_the_order_of_redis() {
 #[test]
 fn every_node_keeps_the_order_through_a_restart() {
     let mut cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
-    Client::connect(cluster.nodes[0].port).check(&[
+    cluster.client(0).check(&[
         ("HSET b tokens 5 last_refill 1 a 2", ":3"),
         ("HSET b last_refill 7", ":0"),
         ("SADD s 30 -4 200 x 1", ":5"),
     ]);
     for index in 0..3 {
-        cluster.stop(index);
-        cluster.launch(index);
+        cluster.restart(index);
         cluster.leader();
         let mut connection = cluster.connect(index);
         let mut list = |call: &str| tests::ask::ask::<Vec<String>>(&mut connection, call).unwrap().join(" ");
         assert_eq!(list("HGETALL b"), "tokens 5 last_refill 7 a 2");
         assert_eq!(list("EVAL return(redis.call('SMEMBERS','s')) 0"), "-4 30 200 x 1");
     }
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

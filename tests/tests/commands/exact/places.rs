@@ -5,9 +5,9 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tests::differential::compare::canonical;
 use tests::differential::resp::Frame;
-use tests::differential::show;
+use tests::differential::{show, split};
 
-use super::{Bench, words};
+use super::Bench;
 
 /// Members of the sorted set that is searched.
 const MEMBERS: usize = 500;
@@ -17,7 +17,7 @@ const CALLS: usize = 3000;
 impl Bench {
     /// Whether Redis is 7.2 or later. Older versions print 17 digits, and compute a few distances differently.
     fn is_redis_7_2(&mut self) -> bool {
-        let info = self.redis.call(&words("INFO server"));
+        let info = self.redis.call(&split("INFO server"));
         let (Frame::Verbatim(text) | Frame::Bulk(text)) = info else { panic!("{info:?}") };
         let text = String::from_utf8(text).unwrap();
         let version = text.lines().find_map(|line| line.strip_prefix("redis_version:")).unwrap();
@@ -92,7 +92,7 @@ fn geo_searches_match_redis_in_order_and_precision() {
         });
     }
     for line in calls {
-        let call = words(&line);
+        let call = split(&line);
         let (ours, theirs) = bench.ask(&call);
         let difference = match (is_new, line.starts_with("ZRANGE found")) {
             (true, true) => difference(&ours, &theirs),

@@ -5,7 +5,7 @@ use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::raw::Client;
 
-use super::{info, number, of_command};
+use super::{number, of_command};
 
 #[test]
 fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
@@ -24,10 +24,10 @@ fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
     }
     // Only the leader's internal entries can still be appended.
     wait_for("equal offsets", || {
-        let offsets: Vec<_> = clients.iter_mut().map(|client| info(client, "master_repl_offset")).collect();
+        let offsets: Vec<_> = clients.iter_mut().map(|client| client.info("master_repl_offset")).collect();
         offsets.iter().all(|offset| *offset == offsets[0])
     });
-    let ids: Vec<_> = clients.iter_mut().map(|client| info(client, "master_replid")).collect();
+    let ids: Vec<_> = clients.iter_mut().map(|client| client.info("master_replid")).collect();
     assert!(ids[0].len() == 40 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
     for client in &mut clients {
         let leads = client.ask("INFO raft").contains("role:leader");
@@ -36,8 +36,8 @@ fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
         } else {
             r#"["slave", "127.0.0.1""#
         }));
-        assert_eq!(info(client, "raft_dbid"), info(client, "raft_cluster_id"));
-        assert_eq!(info(client, "raft_current_index"), info(client, "raft_last_log_index"));
+        assert_eq!(client.info("raft_dbid"), client.info("raft_cluster_id"));
+        assert_eq!(client.info("raft_current_index"), client.info("raft_last_log_index"));
     }
 
     // A snapshot resets the unsaved changes, and is counted on the node that creates it.
@@ -47,7 +47,7 @@ fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
     assert_eq!(client.ask("SAVE"), "+OK");
     assert_eq!(number(client, "rdb_changes_since_last_save"), 0);
     assert_eq!(number(client, "raft_snapshots_created"), before + 1);
-    assert_eq!(info(client, "raft_snapshot_in_progress"), "no");
+    assert_eq!(client.info("raft_snapshot_in_progress"), "no");
 }
 
 #[test]

@@ -6,10 +6,9 @@ use std::time::Duration;
 use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
-use tests::raw::Client;
 use tests::solo::Solo;
 
-use super::{info, number, of_command};
+use super::{number, of_command};
 
 #[test]
 fn commands_are_counted_with_those_that_scripts_call_and_those_that_fail() {
@@ -36,10 +35,10 @@ fn commands_are_counted_with_those_that_scripts_call_and_those_that_fail() {
     }
     assert!(of_command(&mut client, "incr", "usec") > 0);
     // One error from the client's `LPUSH`, and one from the script's.
-    assert_eq!(info(&mut client, "errorstat_WRONGTYPE"), "count=2");
-    assert_eq!(info(&mut client, "errorstat_ERR"), "count=1");
+    assert_eq!(client.info("errorstat_WRONGTYPE"), "count=2");
+    assert_eq!(client.info("errorstat_ERR"), "count=1");
     assert_eq!((number(&mut client, "keyspace_hits"), number(&mut client, "keyspace_misses")), (2, 1));
-    let percentiles = info(&mut client, "latency_percentiles_usec_set");
+    let percentiles = client.info("latency_percentiles_usec_set");
     assert!(percentiles.starts_with("p50=") && percentiles.contains(",p99.9="), "{percentiles}");
     assert!(
         client.ask("LATENCY HISTOGRAM incr").starts_with(r#"["incr", ["calls", :5, "histogram_usec", [:"#)
@@ -71,7 +70,7 @@ fn changes_are_counted_until_they_are_saved_and_expired_keys_too() {
 #[test]
 fn a_save_during_a_snapshot_is_scheduled_and_covers_the_latest_write() {
     let cluster = Cluster::start(&[Engine::Embedded]);
-    let mut client = Client::connect(cluster.nodes[0].port);
+    let mut client = cluster.client(0);
     for command in ["BGSAVE SCHEDULE", "BGREWRITEAOF"] {
         let mut written = 0;
         wait_for("a request during a snapshot", || {
@@ -122,11 +121,10 @@ fn lazily_freed_keys_are_counted() {
 fn rates_rise_under_load_and_fall_when_idle() {
     let node = Solo::start(&[]);
     let mut client = node.client();
-    for _ in 0..300 {
-        client.ask("PING");
-        sleep(Duration::from_millis(1));
-    }
-    assert!(number(&mut client, "instantaneous_ops_per_sec") > 50);
+    wait_for("load", || {
+        (0..100).for_each(|_| client.check(&[("PING", "+PONG")]));
+        number(&mut client, "instantaneous_ops_per_sec") > 50
+    });
     wait_for("quiet", || {
         sleep(Duration::from_millis(1700));
         number(&mut client, "instantaneous_ops_per_sec") < 20

@@ -1,50 +1,21 @@
 //! Several connections to one node, and the same to a real Redis: each sees the same frames in the same order.
 
-use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tests::differential::resp::Frame;
-use tests::differential::server::{self, RedisServer};
+use tests::differential::server::RedisServer;
 use tests::raw;
 use tests::solo::Solo;
 
-/// A connection to the node or to Redis.
-trait Wire {
-    fn send(&mut self, args: &[&[u8]]);
-    fn receive(&mut self) -> Frame;
-
-    fn say(&mut self, line: &str) {
-        self.send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-    }
-
-    /// Sends a marker `PING`, and returns the frames that arrive before its reply.
-    fn heard(&mut self, mark: &str) -> Vec<Frame> {
-        self.send(&[b"PING", mark.as_bytes()]);
-        let is_mark = |frame: &Frame| {
-            let last = frame.items().last().copied().unwrap_or(frame);
-            last.bytes() == Some(mark.as_bytes())
-        };
-        std::iter::from_fn(|| Some(self.receive()).filter(|frame| !is_mark(frame))).collect()
-    }
-}
-
-impl Wire for raw::Client {
-    fn send(&mut self, args: &[&[u8]]) {
-        Self::send(self, args);
-    }
-    fn receive(&mut self) -> Frame {
-        Self::receive(self)
-    }
-}
-
-impl Wire for server::Connection {
-    fn send(&mut self, args: &[&[u8]]) {
-        Self::send(self, args);
-    }
-    fn receive(&mut self) -> Frame {
-        Self::receive(self)
-    }
+/// Sends a marker `PING`, and returns the frames that arrive before its reply.
+fn heard(client: &mut raw::Client, mark: &str) -> Vec<Frame> {
+    client.send(&[b"PING", mark.as_bytes()]);
+    let is_mark = |frame: &Frame| {
+        let last = frame.items().last().copied().unwrap_or(frame);
+        last.bytes() == Some(mark.as_bytes())
+    };
+    std::iter::from_fn(|| Some(client.receive()).filter(|frame| !is_mark(frame))).collect()
 }
 
 /// The number of connections per side. The last one never subscribes.
@@ -55,22 +26,23 @@ struct Pair {
     is_7_2: bool,
     _redis: RedisServer,
     _node: Solo,
-    theirs: Vec<server::Connection>,
+    theirs: Vec<raw::Client>,
     ours: Vec<raw::Client>,
 }
 
 impl Pair {
     /// Every other connection speaks RESP3.
     fn start() -> Self {
-        let (redis, node) = (RedisServer::start(), Solo::start(&[]));
-        let protocols = [Protocol::Resp2, Protocol::Resp3].into_iter().cycle().take(CONNECTIONS);
-        let theirs = protocols.clone().map(|protocol| redis.connect(protocol)).collect();
-        let ours = protocols.map(|protocol| {
-            let mut client = node.client();
-            client.call(&[b"HELLO", protocol.number().to_string().as_bytes()]);
-            client
+        let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
+        let [theirs, ours] = [redis.port(), node.port].map(|port| {
+            let connect = |protocol: &[u8]| {
+                let mut client = raw::Client::connect(port);
+                client.call(&[b"HELLO", protocol]);
+                client
+            };
+            [&b"2"[..], b"3"].into_iter().cycle().take(CONNECTIONS).map(connect).collect()
         });
-        Self { is_7_2: redis.is_7_2(), theirs, ours: ours.collect(), _redis: redis, _node: node }
+        Self { is_7_2: redis.is_7_2(), theirs, ours, _redis: redis, _node: node }
     }
 
     /// Sends commands on one connection of each side, and compares the frames that every connection receives.
@@ -82,9 +54,9 @@ impl Pair {
         // Read the sender first: once it has its replies, the messages to the others have been sent.
         let listeners = (0..CONNECTIONS).filter(|index| *index != speaker);
         for index in [speaker].into_iter().chain(listeners) {
-            let theirs = self.theirs[index].heard("the end");
+            let theirs = heard(&mut self.theirs[index], "the end");
             let theirs = orderly(if self.is_7_2 { theirs } else { behind_their_replies(theirs) });
-            let ours = orderly(self.ours[index].heard("the end"));
+            let ours = orderly(heard(&mut self.ours[index], "the end"));
             if ours != theirs {
                 return Err(format!(
                     "{speaker}: {lines:?}, on {index}\n  ours   {ours:?}\n  theirs {theirs:?}"

@@ -11,13 +11,9 @@ use redis::Connection;
 use tests::ask::{ask, wait_for};
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::differential::resp::Frame;
-use tests::engine::{self, Engine};
+use tests::engine;
 use tests::raw::{Client, encode};
 use tests::talk::StepRunner;
-
-fn start(engine: Engine) -> Cluster {
-    Cluster::start(&[engine; 3])
-}
 
 /// Turns tracking on after the node has applied all earlier writes. A write that is being applied when a node's first
 /// client starts tracking invalidates that client's whole cache.
@@ -32,7 +28,7 @@ fn tracking_client(port: u16) -> StepRunner {
 #[ignore = "make test-all: slow"]
 fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
     engine::on_each(|engine| {
-        let cluster = start(engine);
+        let cluster = Cluster::start(&[engine; 3]);
         let leader = cluster.leader();
         let [follower, other] = [(leader + 1) % 3, (leader + 2) % 3];
         let () =
@@ -149,7 +145,7 @@ fn no_cache_stays_stale_while_all_nodes_write() {
     const ROUNDS: usize = 12;
     const WAYS: u32 = 7;
     engine::on_each(|engine| {
-        let cluster = start(engine);
+        let cluster = Cluster::start(&[engine; 3]);
         let mut told = [0; 3];
         for round in 0..ROUNDS {
             let is_over = AtomicBool::new(false);
@@ -185,7 +181,7 @@ fn no_cache_stays_stale_while_all_nodes_write() {
             let (truth, token) = truth(&mut cluster.connect(0));
             for (node, cache) in caches.iter_mut().enumerate() {
                 let wait = format!("RAFT.WAIT {token} {}", WAIT_TIMEOUT.as_millis());
-                let () = ask(&mut cluster.connect(node), &wait).unwrap();
+                cluster.run(node, &wait);
                 cache.hear_all();
                 let expected = truth.iter().filter(|(key, _)| cache.kept.contains_key(*key));
                 assert!(
@@ -211,7 +207,6 @@ fn installing_a_snapshot_invalidates_all_keys() {
             ("raft.request_timeout", "1s"),
         ];
         let cluster = Cluster::start_linked(&[engine; 3], &settings);
-        cluster.wait_for_newest_version();
         let leader = cluster.leader();
         let away = (leader + 1) % 3;
         let mut writer = cluster.connect(leader);
@@ -229,9 +224,7 @@ fn installing_a_snapshot_invalidates_all_keys() {
         });
         cluster.mend_all();
         assert_eq!(format!("{:?}", talk.hear("a")), ">[\"invalidate\", null]");
-        wait_for("it to have come by snapshot", || {
-            cluster.status(away).is_some_and(|status| status.snapshot > before)
-        });
+        cluster.wait_for_status(away, "it to have come by snapshot", |status| status.snapshot > before);
         assert_eq!(talk.play("a: GET k"), ["[\"after\"]"]);
     });
 }

@@ -9,9 +9,7 @@ use tests::solo::Solo;
 
 /// The server's `blocked_clients`.
 fn waiting(client: &mut Client) -> u64 {
-    let info = client.ask("INFO clients");
-    let found = info.split("\\r\\n").find_map(|line| line.strip_prefix("blocked_clients:"));
-    found.and_then(|number| number.parse().ok()).unwrap()
+    client.call(&[b"INFO", b"clients"]).field("blocked_clients").unwrap().parse().unwrap()
 }
 
 fn on_both(check: impl Fn(u16)) {

@@ -51,7 +51,7 @@ pub(super) struct Application {
 
 impl Application {
     pub(super) fn start(library: &'static str, mode: &'static str, nodes: &[String]) -> Self {
-        let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+        let python = tests::env::python();
         let (interpreter, file) = match library {
             "Celery" | "RQ" | "redis-py" => (&*python, "jobs.py"),
             "Sidekiq" => ("ruby", "jobs.rb"),
@@ -66,7 +66,7 @@ impl Application {
             command.args([&library.to_lowercase(), role]).stdout(Stdio::piped());
             command.env("MODE", mode.to_lowercase()).env("NODES", nodes.join(",")).env("PASSWORD", PASSWORD);
             command.env("QUEUE", format!("{library}-{mode}")).env("PYTHONDONTWRITEBYTECODE", "1");
-            command.env("JOB_RATE", crate::rounds("JOB_RATE", JOB_RATE).to_string());
+            command.env("JOB_RATE", tests::env::number("JOB_RATE", JOB_RATE).to_string());
             let child = spawn(&mut command, &events);
             (command, child)
         };

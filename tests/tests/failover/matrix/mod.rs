@@ -118,23 +118,23 @@ fn run(modes: &[&str], faults: &[Fault], rounds: usize) {
 #[test]
 #[ignore = "make test-all: needs root"]
 fn applications_with_one_url_survive_every_fault() {
-    run(&["URL"], &FAULTS, super::rounds("ROUNDS", 1));
+    run(&["URL"], &FAULTS, tests::env::number("ROUNDS", 1));
 }
 
 #[test]
 #[ignore = "make test-all: needs root"]
 fn applications_that_find_a_node_survive_every_fault() {
-    run(&["HAProxy", "Sentinel", "Cluster"], &FAULTS, super::rounds("ROUNDS", 1));
+    run(&["HAProxy", "Sentinel", "Cluster"], &FAULTS, tests::env::number("ROUNDS", 1));
 }
 
 #[test]
 #[ignore = "make failover: takes minutes"]
 fn applications_on_a_surviving_node_see_no_error_in_many_leader_kills() {
-    run(&["URL"], &[Fault::Kill], super::rounds("FAULTS", 200));
+    run(&["URL"], &[Fault::Kill], tests::env::number("FAULTS", 200));
 }
 
 #[test]
 #[ignore = "make failover: takes minutes"]
 fn sentinel_clients_follow_many_leader_kills() {
-    run(&["Sentinel"], &[Fault::Kill], super::rounds("FAULTS", 200));
+    run(&["Sentinel"], &[Fault::Kill], tests::env::number("FAULTS", 200));
 }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use adapter::clock::unix_ms;
 use nix::sys::signal::Signal;
-use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::netns::Network;
@@ -35,15 +34,10 @@ impl Site {
     /// Starts every library in those of the modes that it supports. `URL` needs a site of its own: its transfers of
     /// leadership would leave the other clients on a follower, where no fault reaches them.
     pub(super) fn start(modes: &[&str]) -> Self {
-        let (network, mut cluster) = (Network::require(3), Cluster::prepare(&[Engine::Embedded; 3], &[]));
-        for (index, node) in cluster.nodes.iter_mut().enumerate() {
-            (node.host, node.namespace) = (network.host(index), Some(network.name(index)));
-        }
-        let mut cluster = cluster.with_shipped_config(PASSWORD);
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
-        let nodes: Vec<String> =
-            cluster.nodes.iter().map(|node| format!("{}:{}", node.host, node.port)).collect();
+        let network = Network::require(3);
+        let cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).in_network(&network);
+        let cluster = cluster.with_shipped_config(PASSWORD).formed();
+        let nodes: Vec<String> = (0..3).map(|index| cluster.address(index)).collect();
         let balancer = [format!("127.0.0.1:{}", ports::free())];
         let mut site = Self {
             applications: Vec::new(),
@@ -75,7 +69,7 @@ impl Site {
         };
         if fault == Fault::Kill {
             // Otherwise each restart replays the log of all rounds so far.
-            ask::<()>(&mut self.cluster.connect(leader), "RAFT.SNAPSHOT CREATE").unwrap();
+            self.cluster.run(leader, "RAFT.SNAPSHOT CREATE");
         }
         self.expect_work();
         let links =
@@ -103,8 +97,7 @@ impl Site {
             }
             Fault::RollingRestart => {
                 for node in 0..3 {
-                    self.cluster.stop(node);
-                    self.cluster.launch(node);
+                    self.cluster.restart(node);
                     self.cluster.leader();
                     self.expect_work();
                 }

@@ -4,22 +4,21 @@ use std::io::Write;
 use std::process::Command;
 
 use tests::ask::wait_for;
+use tests::cli::stderr;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::raw::Client;
 use tests::solo::Solo;
 
-use super::text;
-
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn redis_py_caches_on_the_client_and_sees_writes_through_another_node() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let python = tests::env::python();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/commands/client_side_caching.py");
     let ports = [1, 2].map(|index| cluster.nodes[index].port.to_string());
     let output = Command::new(python).arg(program).args(ports).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{}", stderr(&output));
 }
 
 #[test]
@@ -44,7 +43,7 @@ fn the_server_is_redis_7_4_to_clients_and_scripts() {
         ("CLIENT KILL MAXAGE 100000", ":0"),
         ("SCRIPT SHOW 0123456789012345678901234567890123456789", "-NOSCRIPT No matching script."),
     ]);
-    let sha = text(&client.call(&[b"SCRIPT", b"LOAD", b"return 1"]));
+    let sha = client.call(&[b"SCRIPT", b"LOAD", b"return 1"]).text();
     assert_eq!(client.ask(&format!("SCRIPT SHOW {}", sha.to_uppercase())), r#""return 1""#);
 
     let mut watcher = node.client();
@@ -84,8 +83,7 @@ fn info_counts_evicted_scripts_and_oversized_requests() {
 #[ignore = "make test-all: interoperability suite"]
 fn blocked_readers_get_new_idle_and_released_entries() {
     let cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
-    let [mut writer, mut reader, mut observer] =
-        [0, 1, 1].map(|index| Client::connect(cluster.nodes[index].port));
+    let [mut writer, mut reader, mut observer] = [0, 1, 1].map(|index| cluster.client(index));
     let mut block = |reader: &mut Client, line: &str| {
         observer.await_info("clients", "blocked_clients:0");
         reader.say(line);
@@ -96,7 +94,7 @@ fn blocked_readers_get_new_idle_and_released_entries() {
         let reply = reader.receive();
         let entries = reply.items().first().unwrap_or_else(|| panic!("{reply:?}")).items()[1].items();
         assert_eq!(entries.len(), 1, "{reply:?}");
-        (text(entries[0].items()[0]), entries[0].items().get(3).and_then(|count| count.integer()))
+        (entries[0].items()[0].text(), entries[0].items().get(3).and_then(|count| count.integer()))
     };
     writer.check(&[("XGROUP CREATE s g 0 MKSTREAM", "+OK")]);
 
@@ -125,10 +123,8 @@ fn blocked_readers_get_new_idle_and_released_entries() {
 fn eval_ro_caches_its_script_on_every_node() {
     tests::engine::on_each(|engine| {
         let cluster = tests::cluster::Cluster::start(&[engine; 3]);
-        cluster.wait_for_newest_version();
-        let mut clients =
-            [1, 2].map(|step| tests::raw::Client::connect(cluster.nodes[(cluster.leader() + step) % 3].port));
-        let by_hash = format!("EVALSHA_RO {} 0", text(&clients[1].call(&[b"SCRIPT", b"LOAD", b"return(7)"])));
+        let mut clients = [1, 2].map(|step| cluster.client((cluster.leader() + step) % 3));
+        let by_hash = format!("EVALSHA_RO {} 0", clients[1].call(&[b"SCRIPT", b"LOAD", b"return(7)"]).text());
         clients[1].check(&[("ACL SETUSER reader on nopass ~* +@all -@write", "+OK")]);
         for lines in [
             "#",
@@ -146,7 +142,6 @@ fn eval_ro_caches_its_script_on_every_node() {
             }
             assert_eq!(clients.each_mut().map(|client| client.ask(&by_hash)), [":7"; 2], "{lines}");
         }
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }

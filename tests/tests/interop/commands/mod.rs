@@ -19,7 +19,3 @@ fn words(line: &str) -> Call {
 fn send(client: &mut Client, call: &Call) -> Frame {
     client.call(&call.iter().map(Vec::as_slice).collect::<Vec<_>>())
 }
-
-fn text(frame: &Frame) -> String {
-    String::from_utf8_lossy(frame.bytes().unwrap_or_else(|| panic!("not text: {frame:?}"))).into_owned()
-}

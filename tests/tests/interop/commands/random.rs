@@ -1,28 +1,22 @@
 //! Seeded differential tests against Redis 8 and Valkey 9. `DIFFERENTIAL_CASES` sets the number of cases of each test.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use raft_proxy::resp::reply::Protocol;
 use rand::Rng;
 use tests::differential::resp::{Frame, frame_of};
 use tests::differential::storage::{self, Storage};
-use tests::differential::{Call, show};
+use tests::differential::{Call, now_ms, show};
 use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 
 use super::calls::{after, case, comparable, differences, is_accepted_only_here};
-use super::{send, text, words};
+use super::{send, words};
 
 /// The random calls of a case.
 const CALLS: usize = 40;
 
 pub(super) fn cases(default: usize) -> usize {
-    std::env::var("DIFFERENTIAL_CASES").map_or(default, |cases| cases.parse().unwrap())
-}
-
-pub(super) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
+    tests::env::number("DIFFERENTIAL_CASES", default)
 }
 
 pub(super) fn reader(storage: &dyn Storage) -> impl FnMut(&Call) -> Frame {
@@ -115,7 +109,7 @@ impl Observed {
         self.caller.check(&[("SET end 1", "+OK")]);
         let events = std::iter::repeat_with(|| {
             let message = self.listener.receive();
-            format!("{} {}", text(message.items()[2]), text(message.items()[3]))
+            format!("{} {}", message.items()[2].text(), message.items()[3].text())
         });
         let mut events: Vec<String> = events.take_while(|event| !event.ends_with(" end")).collect();
         if call[0] == b"msetex" {

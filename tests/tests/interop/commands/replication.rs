@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tests::ask::wait_for;
 use tests::differential::resp::{Frame, decode};
 use tests::differential::storage::{self, Storage};
-use tests::differential::{Call, compare, show};
+use tests::differential::{Call, compare, now_ms, show};
 use tests::engine::Engine;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
@@ -12,8 +12,8 @@ use tests::stock::{Flavor, Stock};
 use adapter::command::replicated::translate;
 
 use super::calls::{case, differences};
-use super::random::{cases, listing, now_ms, reader};
-use super::{send, text, words};
+use super::random::{cases, listing, reader};
+use super::{send, words};
 
 /// The commands of the only AOF file whose name has this ending, from an offset on. Advances the offset.
 fn read_aof(server: &Stock, ending: &str, offset: &mut usize) -> Vec<Call> {
@@ -104,7 +104,7 @@ fn a_rewritten_aof_restores_released_entries_idempotence_and_field_deadlines() {
             assert!(!client.ask(line).starts_with('-'), "{line}");
         }
         wait_for("the rewrite", || {
-            let info = text(&client.call(&[b"INFO", b"persistence"]));
+            let info = client.call(&[b"INFO", b"persistence"]).text();
             info.contains("aof_rewrites:1") && info.contains("aof_rewrite_in_progress:0")
         });
         replay(&mut *storage, read_aof(&server, ".base.aof", &mut 0));

@@ -7,8 +7,6 @@ use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 
-use super::text;
-
 /// The groups that are left out: administration, and the types that we do not have.
 const EXCLUDED_GROUPS: &[&str] = &["array", "cluster", "connection", "module", "server"];
 
@@ -16,21 +14,21 @@ const EXCLUDED_GROUPS: &[&str] = &["array", "cluster", "connection", "module", "
 type Tokens = BTreeMap<String, BTreeSet<String>>;
 
 fn field<'f>(map: &'f Frame, name: &str) -> Option<&'f Frame> {
-    map.items().chunks(2).find(|pair| text(pair[0]) == name).map(|pair| pair[1])
+    map.items().chunks(2).find(|pair| pair[0].text() == name).map(|pair| pair[1])
 }
 
 fn tokens_of(parent: &Frame) -> BTreeSet<String> {
     let arguments = field(parent, "arguments").map(Frame::items).unwrap_or_default();
     let own = arguments.iter().filter_map(|argument| field(argument, "token"));
     let nested = arguments.iter().flat_map(|argument| tokens_of(argument));
-    own.map(|token| text(token).to_uppercase()).chain(nested).collect()
+    own.map(|token| token.text().to_uppercase()).chain(nested).collect()
 }
 
 fn data_commands(docs: &Frame) -> Tokens {
     let mut found = Tokens::new();
     for pair in docs.items().chunks(2) {
-        if !EXCLUDED_GROUPS.contains(&text(field(pair[1], "group").unwrap()).as_str()) {
-            found.insert(text(pair[0]), tokens_of(pair[1]));
+        if !EXCLUDED_GROUPS.contains(&field(pair[1], "group").unwrap().text().as_str()) {
+            found.insert(pair[0].text(), tokens_of(pair[1]));
             found.extend(field(pair[1], "subcommands").map(data_commands).unwrap_or_default());
         }
     }

@@ -111,14 +111,14 @@ fn in_script(client: &mut Client, line: &str) -> String {
         local seen = type(reply) == 'table' and reply.err or 'ok'
         redis.call('RPUSH', 'seen', seen)
         return seen";
-    super::text(&send(client, &[vec![b"EVAL".to_vec(), script.into(), b"0".to_vec()], words(line)].concat()))
+    send(client, &[vec![b"EVAL".to_vec(), script.into(), b"0".to_vec()], words(line)].concat()).text()
 }
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn all_storages_agree_on_the_newer_commands_and_options() {
     let cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
-    let mut client = Client::connect(cluster.nodes[1].port);
+    let mut client = cluster.client(1);
     for line in SETUP {
         assert!(!client.ask(line).starts_with('-'), "{line}");
     }
@@ -129,6 +129,5 @@ fn all_storages_agree_on_the_newer_commands_and_options() {
     client.call(&[b"FUNCTION", b"LOAD", LIBRARY]);
     let version = "EVAL redis.call('SET','version',redis.REDIS_VERSION)return(redis.REDIS_VERSION) 0";
     client.check(&[(version, r#""7.4.0""#), ("FCALL f 0", r#""w""#)]);
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }

@@ -55,7 +55,7 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
         cluster.settle();
         let leader = cluster.leader();
-        let connect = |after: usize| Client::connect(cluster.nodes[(leader + after) % 3].port);
+        let connect = |after: usize| cluster.client((leader + after) % 3);
         let (mut client, mut tracker, mut listener) = (connect(1), connect(2), connect(2));
         tracker.ask("HELLO 3");
         tracker.check(&[("DBSIZE", ":0"), ("CLIENT TRACKING ON", "+OK")]);
@@ -105,11 +105,9 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
 fn reads_on_a_follower_decide_what_stays_even_under_a_new_leader() {
     let (frequent, recent) = (0..20, 20..40);
     for (policy, expected) in [("allkeys-lru", recent.clone()), ("allkeys-lfu", frequent.clone())] {
-        let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http();
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http().formed();
         let leader = cluster.leader();
-        let mut client = Client::connect(cluster.nodes[(leader + 1) % 3].port);
+        let mut client = cluster.client((leader + 1) % 3);
         fill(&mut client, 0..200, no_options);
         client.check(&[(&format!("CONFIG SET maxmemory 1gb maxmemory-policy {policy}"), "+OK")]);
         // Repeats a command until all nodes track `known` keys.
@@ -124,7 +122,7 @@ fn reads_on_a_follower_decide_what_stays_even_under_a_new_leader() {
         // Once the first has arrived, so have all reads before it. The second advances the log, which is the clock.
         report("GET first", 21);
         report("DEL second", 22);
-        (0..3).for_each(|node| Client::connect(cluster.nodes[node].port).check(&[("EXISTS second", ":0")]));
+        (0..3).for_each(|node| cluster.client(node).check(&[("EXISTS second", ":0")]));
         report(&format!("MGET {}", names(recent.clone()).join(" ")), 42);
         cluster.kill(leader);
         cluster.leader();
@@ -187,10 +185,8 @@ fn nothing_is_evicted_by_default_nor_for_a_flushed_database() {
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn redis_cli_finds_the_keys_that_are_hot_on_another_node() {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    let mut client = Client::connect(cluster.nodes[0].port);
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    let mut client = cluster.client(0);
     client.check(&[("MSET hot 1 cold 1", "+OK")]);
     assert!(client.ask("OBJECT FREQ hot").starts_with("-ERR An LFU maxmemory policy is not selected"));
     client.check(&[("CONFIG SET maxmemory-policy allkeys-lfu", "+OK"), ("OBJECT FREQ cold", ":5")]);

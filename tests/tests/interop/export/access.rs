@@ -15,8 +15,7 @@ fn a_replica_connects_with_tls_as_a_restricted_user() {
     let (certificates, mut cluster) = (Certificates::new(), Cluster::prepare(&[Engine::Embedded], &[]));
     certificates.give(&mut cluster, &[("tls.mode", "allow")]);
     certificates.issue("replica", None);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     let port = cluster.nodes[0].port;
     let mut admin = Client::connect(port);
     run(&mut admin, &["ACL SETUSER copier on >secret +ping +replconf +psync", "SET before 1"]);

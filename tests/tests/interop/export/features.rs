@@ -3,13 +3,14 @@
 use std::process::Command;
 
 use tests::ask::wait_for;
+use tests::cli::succeeded;
 use tests::cluster::{Cluster, binary};
 use tests::contents;
 use tests::engine::Engine;
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
-use super::{assert_replicated, call, catch_up, info, node, replica_of, run};
+use super::{assert_replicated, catch_up, info, node, replica_of, run};
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
@@ -35,13 +36,11 @@ fn evicted_keys_are_removed_on_replicas() {
 #[ignore = "make test-all: interoperability suite"]
 fn json_documents_reach_a_replica_and_a_file() {
     let source = node(Engine::Embedded);
-    let mut target = Cluster::prepare_beside_others(&[Engine::Embedded], &[]);
-    target.launch_all();
-    target.wait_for_newest_version();
+    let target = Cluster::prepare_beside_others(&[Engine::Embedded], &[]).formed();
     let (port, target_port) = (source.nodes[0].port, target.nodes[0].port);
     let (mut client, mut replica) = (Client::connect(port), Client::connect(target_port));
     let large = format!("[\"{}\"]", "x".repeat(1_200_000));
-    call(&mut client, &[b"JSON.SET", b"large", b"$", large.as_bytes()]);
+    client.call_ok(&[b"JSON.SET", b"large", b"$", large.as_bytes()]);
     run(&mut client, &[r#"JSON.SET small $ {"list":[1],"n":1}"#, "EXPIRE small 100000"]);
     run(&mut replica, &[&format!("REPLICAOF 127.0.0.1 {port}")]);
     wait_for("the snapshot", || replica.ask("EXISTS small large") == ":2");
@@ -54,9 +53,7 @@ fn json_documents_reach_a_replica_and_a_file() {
 
     let dir = tempfile::tempdir().unwrap();
     let raft_proxy = |args: String| {
-        let output = Command::new(binary()).args(args.split(' ')).current_dir(dir.path()).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        succeeded(Command::new(binary()).args(args.split(' ')).current_dir(dir.path()).output().unwrap())
     };
     let report = raft_proxy(format!("export out.rdb --from 127.0.0.1:{port}"));
     assert!(report.contains("needs the JSON module for 3 documents"), "{report}");

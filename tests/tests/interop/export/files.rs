@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use tests::cli::assert_exits;
 use tests::cluster::{Cluster, binary};
 use tests::contents::{self, Contents};
 use tests::engine::{self, Engine};
@@ -102,8 +103,7 @@ fn a_backup_is_converted_and_a_failure_leaves_no_file() {
         (&format!("new.rdb {from}"), 1, "cannot connect"),
     ] {
         let output = raft_proxy(dir, &format!("export {args}"));
-        assert_eq!(output.status.code(), Some(code), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+        assert_exits(&output, code, reason);
     }
     assert_eq!(fs::read_dir(dir).unwrap().count(), 3);
     assert!(fs::read(dir.join("out.rdb")).unwrap() == file);

@@ -13,27 +13,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::contents::{self, Contents};
-use tests::differential::resp::Frame;
 use tests::engine::{ALL_ON_KIWI, Engine};
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 /// A single-node cluster. With Kiwi storage, it is configured to fetch values from Kiwi.
 fn node(engine: Engine) -> Cluster {
-    let cluster = Cluster::start_with(&[engine], if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] });
-    cluster
+    Cluster::start_with(&[engine], if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] })
 }
 
 fn replica_of(flavor: Flavor, port: u16) -> Stock {
     Stock::start(flavor, &["--replicaof", "127.0.0.1", &port.to_string()])
-}
-
-/// Runs a command that must succeed.
-#[track_caller]
-fn call(client: &mut Client, args: &[&[u8]]) -> Frame {
-    let reply = client.call(args);
-    assert!(!matches!(reply, Frame::Error(_)), "{}: {reply:?}", args[0].escape_ascii());
-    reply
 }
 
 /// Runs space-separated commands, which must succeed.
@@ -47,9 +37,7 @@ fn run(client: &mut Client, lines: &[&str]) {
 
 /// The value of a field of `INFO`; empty if there is none.
 fn info(port: u16, section: &str, name: &str) -> String {
-    let reply = Client::connect(port).call(&[b"INFO", section.as_bytes()]);
-    let text = String::from_utf8_lossy(reply.bytes().unwrap());
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().to_owned()
+    Client::connect(port).call(&[b"INFO", section.as_bytes()]).field(name).unwrap_or_default()
 }
 
 /// Waits until the replicas have applied everything that was written so far.

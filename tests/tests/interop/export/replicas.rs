@@ -14,7 +14,7 @@ use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 use tests::stop_guard::StopGuard;
 
-use super::{assert_holds, assert_replicated, call, catch_up, info, node, replica_of, run, sample};
+use super::{assert_holds, assert_replicated, catch_up, info, node, replica_of, run, sample};
 
 fn signal(replicas: &[Stock], signal: Signal) {
     for replica in replicas {
@@ -123,10 +123,10 @@ fn long_commands_stay_in_the_background_and_are_replicated() {
     let mut add: Vec<&[u8]> = vec![b"RPUSH", b"large"];
     add.extend(members.iter().map(String::as_bytes));
     let mut client = Client::connect(port);
-    call(&mut client, &add);
+    client.call_ok(&add);
     run(&mut client, &["COPY large copied DB 2"]);
     assert_replicated(port, &replicas);
-    wait_for("the log line", || cluster.log(0).contains("prepared in the background"));
+    cluster.wait_for_log(0, "prepared in the background");
     assert_eq!(info(port, "stats", "sync_full"), "1");
 }
 
@@ -198,7 +198,7 @@ fn a_replica_starts_over_when_its_node_installs_a_snapshot() {
     cluster.mend_all();
     catch_up(other, &replicas);
     assert_holds(&replicas[0], &eventual_contents(port));
-    wait_for("the log line", || cluster.log(follower).contains("this node has installed a snapshot"));
+    cluster.wait_for_log(follower, "this node has installed a snapshot");
 }
 
 #[test]
@@ -206,8 +206,7 @@ fn a_replica_starts_over_when_its_node_installs_a_snapshot() {
 fn expiry_times_follow_a_step_of_the_wall_clock() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     let clocks = ClockShim::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     let port = cluster.nodes[0].port;
     let mut client = Client::connect(port);
     let replicas = [replica_of(Flavor::Redis8, port)];
@@ -238,7 +237,7 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
     wait_for("both replicas", || info(port, "replicas", "connected_replicas") == "2");
     let (mut client, value) = (Client::connect(port), vec![b'x'; 500_000]);
     wait_for("both to be disconnected", || {
-        call(&mut client, &[b"SET", b"key", &value]);
+        client.call_ok(&[b"SET", b"key", &value]);
         info(port, "replicas", "connected_replicas") == "0"
     });
     assert!(info(port, "stats", "client_output_buffer_limit_disconnections").parse::<u32>().unwrap() >= 2);
@@ -247,9 +246,9 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
     assert_replicated(port, &replicas);
 
     // The effects of a single write that exceeds the limit are not even buffered.
-    call(&mut client, &[b"SET", b"key", &vec![b'y'; 3 << 20]]);
+    client.call_ok(&[b"SET", b"key", &vec![b'y'; 3 << 20]]);
     assert_replicated(port, &replicas);
-    wait_for("the log line", || cluster.log(0).contains("the changes of one write exceed"));
+    cluster.wait_for_log(0, "the changes of one write exceed");
 }
 
 #[test]
@@ -265,7 +264,7 @@ fn a_replica_resumes_its_stream_unless_it_has_missed_more_than_the_backlog() {
         for (bytes, syncs) in [(1, ["3", "3"]), (60 << 10, ["3", "6"]), (65 << 10, ["6", "6"])] {
             signal(&replicas, Signal::SIGSTOP);
             run(&mut client, &["RPUSH list before", "CLIENT KILL TYPE replica", "RPUSH list after"]);
-            call(&mut client, &[b"RPUSH", b"list", &vec![b'x'; bytes]]);
+            client.call_ok(&[b"RPUSH", b"list", &vec![b'x'; bytes]]);
             signal(&replicas, Signal::SIGCONT);
             assert_replicated(port, &replicas);
             assert_eq!(["sync_full", "sync_partial_ok"].map(|name| info(port, "stats", name)), syncs);
@@ -285,7 +284,7 @@ fn a_replica_does_not_resume_near_its_output_limit() {
         signal(&replicas, Signal::SIGSTOP);
         run(&mut client, &["CLIENT KILL TYPE replica"]);
         for _ in 0..writes {
-            call(&mut client, &[b"SET", b"key", &vec![writes; 100_000]]);
+            client.call_ok(&[b"SET", b"key", &vec![writes; 100_000]]);
         }
         signal(&replicas, Signal::SIGCONT);
         assert_replicated(port, &replicas);

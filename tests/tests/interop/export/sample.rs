@@ -2,7 +2,7 @@
 
 use tests::raw::Client;
 
-use super::{call, run};
+use super::run;
 
 pub(super) fn library(name: &str, result: u32) -> Vec<u8> {
     format!("#!lua name={name}\nredis.register_function('{name}', function() return {result} end)").into()
@@ -45,23 +45,23 @@ pub(super) fn write_portable(client: &mut Client) {
             "SELECT 0",
         ],
     );
-    call(client, &[b"SET", b"", b""]);
-    call(client, &[b"SET", b"\r\n\0\xff", b"\xff\0\r\n"]);
-    call(client, &[b"FUNCTION", b"LOAD", &library("first", 1)]);
-    call(client, &[b"FUNCTION", b"LOAD", &library("second", 2)]);
+    client.call_ok(&[b"SET", b"", b""]);
+    client.call_ok(&[b"SET", b"\r\n\0\xff", b"\xff\0\r\n"]);
+    client.call_ok(&[b"FUNCTION", b"LOAD", &library("first", 1)]);
+    client.call_ok(&[b"FUNCTION", b"LOAD", &library("second", 2)]);
     // These fill hidden databases.
-    call(client, &[b"EVAL", b"return redis.call('SET', 'scripted', 1)", b"0"]);
+    client.call_ok(&[b"EVAL", b"return redis.call('SET', 'scripted', 1)", b"0"]);
     run(client, &["ACL SETUSER somebody on >secret"]);
     let chunk = vec![b'x'; 100_000];
     for number in 1..=24 {
         let name = number.to_string();
-        call(client, &[b"APPEND", b"long text", &chunk]);
-        call(client, &[b"RPUSH", b"long list", name.as_bytes(), &chunk]);
-        call(client, &[b"HSET", b"long-hash", name.as_bytes(), &chunk]);
-        call(client, &[b"XADD", b"long stream", b"*", name.as_bytes(), &chunk]);
+        client.call_ok(&[b"APPEND", b"long text", &chunk]);
+        client.call_ok(&[b"RPUSH", b"long list", name.as_bytes(), &chunk]);
+        client.call_ok(&[b"HSET", b"long-hash", name.as_bytes(), &chunk]);
+        client.call_ok(&[b"XADD", b"long stream", b"*", name.as_bytes(), &chunk]);
     }
     let script = b"for i = 1, 250 do redis.call('XADD', 'many entries', '*', 'n', i) end";
-    call(client, &[b"EVAL", script, b"0"]);
+    client.call_ok(&[b"EVAL", script, b"0"]);
 }
 
 /// Adds four field deadlines, and a stream value that old and new servers pack differently.
@@ -76,5 +76,5 @@ pub(super) fn write_version_specific(client: &mut Client) {
             "HEXPIRE long-hash 100000 FIELDS 1 20",
         ],
     );
-    call(client, &[b"XADD", b"boundary", b"1-1", b"a", &[b'y'; 16_378], b"b", b"after"]);
+    client.call_ok(&[b"XADD", b"boundary", b"1-1", b"a", &[b'y'; 16_378], b"b", b"after"]);
 }

@@ -8,7 +8,7 @@ use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 use super::files::export;
-use super::{assert_holds, call, catch_up, node, run};
+use super::{assert_holds, catch_up, node, run};
 
 /// The limits of listpack headers and back lengths, of RDB lengths, and of the servers' packed encodings.
 const LENGTHS: [usize; 9] = [1, 44, 64, 125, 4096, 8192, 16_378, 16_384, 2_097_146];
@@ -27,7 +27,7 @@ fn write_values(client: &mut Client, prefix: &str) {
                 "V" => value.as_bytes(),
                 other => other.as_bytes(),
             };
-            call(client, &line.split(' ').map(word).collect::<Vec<_>>());
+            client.call_ok(&line.split(' ').map(word).collect::<Vec<_>>());
         }
         // A group with a pending entry that was deleted.
         for line in [

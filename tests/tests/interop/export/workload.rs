@@ -90,7 +90,7 @@ fn round(rng: &mut SmallRng, rules: &[&str], payloads: &[Vec<u8>]) -> Vec<Call> 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn replicas_repeat_a_random_workload() {
-    let rounds = std::env::var("EXPORT_ROUNDS").map_or(12, |rounds| rounds.parse().unwrap());
+    let rounds = tests::env::number("EXPORT_ROUNDS", 12);
     let (mut rng, rules) = (tests::seed::rng(), rules());
     engine::on_each(|engine| {
         let cluster = node(engine);

@@ -1,11 +1,9 @@
 //! Data of every type for a source, and writes that change it.
 
-use std::io::Write;
-
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tests::differential::resp::Frame;
-use tests::raw::{Client, encode};
+use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 pub(super) const LIBRARY: &str =
@@ -14,16 +12,9 @@ const DATABASES: [u8; 3] = [0, 1, 9];
 /// Longer than any test.
 const DAY: &str = "86400";
 
-/// Pipelines space-separated commands, and returns their replies.
-pub(super) fn pipeline(client: &mut Client, lines: &[String]) -> Vec<Frame> {
-    let encoded = lines.iter().map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
-    client.stream.write_all(&encoded.collect::<Vec<_>>().concat()).unwrap();
-    lines.iter().map(|_| client.receive()).collect()
-}
-
 /// Pipelines commands, which must all succeed.
 pub(super) fn run(client: &mut Client, lines: &[String]) {
-    for (line, reply) in lines.iter().zip(pipeline(client, lines)) {
+    for (line, reply) in lines.iter().zip(client.pipeline(lines)) {
         assert!(!matches!(reply, Frame::Error(_)), "{line:.100}: {reply:?}");
     }
 }

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
+use tests::ask::wait_within;
 use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::contents;
 use tests::differential::resp::Frame;
@@ -39,7 +40,7 @@ fn redis_is_migrated_in_and_back_under_load_and_leader_kills() {
 fn write(source: u16, ports: &[u16], rounds: &AtomicU64, interval: Duration) -> Duration {
     let (mut client, mut last) = (Client::connect(source), Instant::now());
     for n in 0.. {
-        let replies = data::pipeline(&mut client, &data::round(FLAVOR, n));
+        let replies = client.pipeline(&data::round(FLAVOR, n));
         if let Frame::Integer(_) = replies[0] {
             rounds.fetch_add(1, Relaxed);
         }
@@ -61,11 +62,7 @@ fn drill(engine: Engine) {
     let patience = 4 * WAIT_TIMEOUT + Duration::from_secs(2 * megabytes);
     let began = Instant::now();
     let until = |what: &str, is: &mut dyn FnMut() -> bool| {
-        let deadline = Instant::now() + patience;
-        while !is() {
-            assert!(Instant::now() < deadline, "in vain waited for: {what}");
-            sleep(Duration::from_millis(50));
-        }
+        wait_within(patience, what, is);
         println!("{:>7.1} s  {what}", began.elapsed().as_secs_f64());
     };
     // The first snapshot is slow, so that the first kill interrupts it at any size.

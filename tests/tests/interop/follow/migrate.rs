@@ -93,7 +93,7 @@ fn the_primaries_of_a_redis_cluster_are_merged() {
     // Every key goes to every primary, and its owner takes it.
     let write = |clients: &mut [Client], prefix: &str| {
         let lines: Vec<String> = (0..100).map(|n| format!("RPUSH {prefix}{n} a b")).collect();
-        clients.iter_mut().for_each(|client| drop(data::pipeline(client, &lines)));
+        clients.iter_mut().for_each(|client| drop(client.pipeline(&lines)));
     };
     clients
         .iter_mut()
@@ -230,8 +230,7 @@ fn buffers_get_a_warning_only_below_the_advised_sizes() {
 fn vector_writes_that_redis_does_not_replicate_arrive_by_the_cut_over() {
     tests::engine::on_each(|engine| {
         let (cluster, stock) = (Cluster::start(&[engine]), Stock::start(Flavor::Redis8, &[]));
-        cluster.wait_for_newest_version();
-        let (mut node, mut source) = (Client::connect(cluster.nodes[0].port), stock.client());
+        let (mut node, mut source) = (cluster.client(0), stock.client());
         let add = |source: &mut Client, numbers: std::ops::Range<u32>| {
             for (key, reduce, option) in
                 [("f", "", "NOQUANT"), ("q", "", "Q8"), ("b", "", "BIN"), ("r", " REDUCE 8", "Q8")]

@@ -21,9 +21,7 @@ const READONLY: &str = "-READONLY You can't write against a read only replica.";
 
 /// A field of `INFO`; empty if it is missing.
 fn info<S: Read + Write>(client: &mut Client<S>, name: &str) -> String {
-    let reply = client.call(&[b"INFO", b"replication", b"stats", b"keyspace"]);
-    let text = String::from_utf8_lossy(reply.bytes().unwrap());
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().to_owned()
+    client.call(&[b"INFO", b"replication", b"stats", b"keyspace"]).field(name).unwrap_or_default()
 }
 
 /// Waits until the node's first source is in a state.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
-use tests::ask::wait_for;
+use tests::ask::{wait_for, wait_for_some};
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
 use tests::engine::Engine::{Embedded, StandIn};
@@ -17,12 +17,9 @@ use super::{READONLY, assert_has, await_drained, await_state, data, info};
 
 /// Retries a command after transient errors, since the leader may change at any time.
 fn settled(node: &mut Client, line: &str) -> String {
-    let mut reply = String::new();
-    wait_for(line, || {
-        reply = node.ask(line);
-        !["-TIMEOUT", "-CLUSTERDOWN", "-LOADING"].iter().any(|code| reply.starts_with(code))
-    });
-    reply
+    let is_final =
+        |reply: &String| !["-TIMEOUT", "-CLUSTERDOWN", "-LOADING"].iter().any(|code| reply.starts_with(code));
+    wait_for_some(line, || Some(node.ask(line)).filter(is_final))
 }
 
 fn follow(node: &mut Client, port: u16) {
@@ -149,7 +146,7 @@ fn an_interrupted_snapshot_starts_again_and_mistakes_lose_nothing() {
 #[ignore = "make test-all: interoperability suite"]
 fn an_inapplicable_command_stops_replication_at_its_offset_with_an_alarm() {
     let cluster = Cluster::start_shipped(&[StandIn], &[]);
-    let mut node = Client::connect(cluster.nodes[0].port);
+    let mut node = cluster.client(0);
     let stock = Stock::start(Flavor::Redis7, &["--repl-ping-replica-period", "3600", "--databases", "32"]);
     let mut source = stock.client();
     let has_alarm =
@@ -210,9 +207,9 @@ fn following_survives_a_restart() {
     let restart = |cluster: &mut Cluster| {
         cluster.stop(0);
         cluster.launch_all();
-        Client::connect(cluster.nodes[0].port)
+        cluster.client(0)
     };
-    let mut node = Client::connect(cluster.nodes[0].port);
+    let mut node = cluster.client(0);
     assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
     follow(&mut node, stock.port);
     await_drained(&mut source, &mut node);

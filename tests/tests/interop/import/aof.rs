@@ -10,7 +10,7 @@ use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 use super::data::{LATER, fill};
-use super::{call, empty, empty_node, import, run};
+use super::{empty, empty_node, import, run};
 
 /// The name needs quotes in the manifest.
 const OPTIONS: [&str; 8] = [
@@ -61,9 +61,9 @@ fn history(flavor: Flavor, preamble: &str) -> (Stock, PathBuf) {
     outlive_deadlines(client, flavor, "base:");
     rewrite(client);
     outlive_deadlines(client, flavor, "tail:");
-    let payload = call(client, &[b"DUMP", b"timed-hash:100"]);
-    call(client, &[b"RESTORE", b"restored", b"86400000", payload.bytes().unwrap()]);
-    call(client, &[b"EVAL", b"redis.call('INCR', 'scripted') redis.call('SPOP', 'set:100')", b"0"]);
+    let payload = client.call_ok(&[b"DUMP", b"timed-hash:100"]);
+    client.call_ok(&[b"RESTORE", b"restored", b"86400000", payload.bytes().unwrap()]);
+    client.call_ok(&[b"EVAL", b"redis.call('INCR', 'scripted') redis.call('SPOP', 'set:100')", b"0"]);
     run(
         client,
         "PERSIST timed; INCRBYFLOAT float 0.1; SORT intset:100 STORE sorted; XREADGROUP GROUP readers one STREAMS stream >;

@@ -73,7 +73,7 @@ fn measure(keys: usize, load: impl FnOnce(u16) -> Command) -> (f64, f64) {
 #[test]
 #[ignore = "manual: a benchmark"]
 fn import_against_pipe() {
-    let smaller = std::env::var("IMPORT_KEYS").map_or(200_000, |keys| keys.parse().unwrap());
+    let smaller = tests::env::number("IMPORT_KEYS", 200_000);
     println!(
         "| Keys | RDB size | `redis-cli --pipe` | Import of the RDB | Import of the AOF | Peak memory, RDB | Peak memory, AOF |"
     );

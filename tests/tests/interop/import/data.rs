@@ -5,7 +5,7 @@ use tests::raw::Client;
 use tests::seed::{noise, rng};
 use tests::stock::{Flavor, Stock};
 
-use super::{call, run};
+use super::run;
 
 /// A deadline in the year 2100.
 pub(super) const LATER: u64 = 4_102_444_800_000;
@@ -14,7 +14,7 @@ const LIBRARY: &[u8] = b"#!lua name=greetings\nredis.register_function('hello', 
 /// The largest collections have `size` elements.
 pub(super) fn fill(server: &Stock, size: usize) {
     let client = &mut server.client();
-    call(client, &[b"FUNCTION", b"LOAD", LIBRARY]);
+    client.call_ok(&[b"FUNCTION", b"LOAD", LIBRARY]);
     strings(client);
     for count in [1, 100, size] {
         collections(client, server.flavor, count);
@@ -27,20 +27,23 @@ pub(super) fn fill(server: &Stock, size: usize) {
 fn strings(client: &mut Client) {
     run(client, "SET int8 -128; SET int16 -32768; SET int32 2147483647; SET int64 9223372036854775807");
     run(client, &format!("SET padded 007; SET timed v PXAT {LATER}; SET distant v PXAT 9999999999999"));
-    call(client, &[b"SET", b"", b""]);
-    call(client, &[b"SET", b"\0\r\n\xff", b"\xff\r\n\0"]);
-    call(client, &[b"SET", b"short:compressed", &b"abc".repeat(900)]);
+    client.call_ok(&[b"SET", b"", b""]);
+    client.call_ok(&[b"SET", b"\0\r\n\xff", b"\xff\r\n\0"]);
+    client.call_ok(&[b"SET", b"short:compressed", &b"abc".repeat(900)]);
     // These are read in chunks. References in the compressed one reach across them.
-    call(client, &[b"SET", b"long:plain", &noise(600_000)]);
-    call(
-        client,
-        &[b"SET", b"long:compressed", &noise(7001).repeat(90), b"PXAT", LATER.to_string().as_bytes()],
-    );
+    client.call_ok(&[b"SET", b"long:plain", &noise(600_000)]);
+    client.call_ok(&[
+        b"SET",
+        b"long:compressed",
+        &noise(7001).repeat(90),
+        b"PXAT",
+        LATER.to_string().as_bytes(),
+    ]);
     // Versions differ in how they frame a listpack entry of this size.
     let boundary = noise(16_378);
     run(client, "CONFIG SET hash-max-listpack-value 20000");
-    call(client, &[b"HSET", b"boundary:hash", b"f", &boundary, b"g", b"after"]);
-    call(client, &[b"XADD", b"boundary:stream", b"1-1", b"f", &boundary, b"g", b"after"]);
+    client.call_ok(&[b"HSET", b"boundary:hash", b"f", &boundary, b"g", b"after"]);
+    client.call_ok(&[b"XADD", b"boundary:stream", b"1-1", b"f", &boundary, b"g", b"after"]);
     run(client, "CONFIG SET hash-max-listpack-value 64");
 }
 
@@ -61,7 +64,7 @@ fn collections(client: &mut Client, flavor: Flavor, count: usize) {
         let key = format!("{name}:{count}");
         let mut args = vec![command.as_bytes(), key.as_bytes()];
         args.extend((0..count).flat_map(|at| columns.iter().map(move |column| column[at].as_bytes())));
-        call(client, &args);
+        client.call_ok(&args);
     };
     add("RPUSH", "list", &[&integers, &texts]);
     add("SADD", "intset", &[&integers]);
@@ -96,8 +99,8 @@ fn streams(client: &mut Client, flavor: Flavor) {
         run(client, "XADD orders 1-1 f v; XCFGSET orders IDMP-DURATION 86400 IDMP-MAXSIZE 50");
         // The second is a duplicate, and the entry of the third is deleted.
         run(client, "XADD orders IDMP shop 17 * f v; XADD orders IDMP shop 17 * f v");
-        let deleted = call(client, &[b"XADD", b"orders", b"IDMP", b"shop", b"18", b"*", b"f", b"v"]);
-        call(client, &[b"XDEL", b"orders", deleted.bytes().unwrap()]);
+        let deleted = client.call_ok(&[b"XADD", b"orders", b"IDMP", b"shop", b"18", b"*", b"f", b"v"]);
+        client.call_ok(&[b"XDEL", b"orders", deleted.bytes().unwrap()]);
     }
 }
 

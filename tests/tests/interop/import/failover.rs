@@ -11,12 +11,13 @@ use std::thread;
 
 use tests::ask::{ask, wait_for};
 use tests::certificates::Certificates;
+use tests::cli::{stderr, succeeded};
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::differential::resp::Frame;
 use tests::engine::Engine::Embedded;
-use tests::raw::{Client, encode};
+use tests::raw::encode;
 
-use super::{call, command_to, succeeded};
+use super::command_to;
 
 const ROUNDS: usize = 4000;
 
@@ -87,16 +88,16 @@ fn killing_the_leader_loses_and_repeats_nothing() {
     socket.shutdown(Shutdown::Both).unwrap();
     succeeded(import.wait_with_output().unwrap());
 
-    let client = &mut Client::connect(cluster.nodes[cluster.leader()].port);
+    let client = &mut cluster.client(cluster.leader());
     let text = |number: usize| Frame::Bulk(number.to_string().into_bytes());
-    assert_eq!(call(client, &[b"GET", b"counter"]), text(ROUNDS));
+    assert_eq!(client.call_ok(&[b"GET", b"counter"]), text(ROUNDS));
     assert!(
-        call(client, &[b"LRANGE", b"rounds", b"0", b"-1"]) == Frame::Array((0..ROUNDS).map(text).collect())
+        client.call_ok(&[b"LRANGE", b"rounds", b"0", b"-1"]) == Frame::Array((0..ROUNDS).map(text).collect())
     );
     let keys: Vec<String> = (0..ROUNDS).map(|round| format!("key:{round}")).collect();
     let mget: Vec<&[u8]> =
         std::iter::once("MGET").chain(keys.iter().map(String::as_str)).map(str::as_bytes).collect();
-    assert!(call(client, &mget) == Frame::Array(vec![Frame::Bulk(b"x".to_vec()); ROUNDS]));
+    assert!(client.call_ok(&mget) == Frame::Array(vec![Frame::Bulk(b"x".to_vec()); ROUNDS]));
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn an_import_uses_tls_and_a_password_and_follows_redirects() {
         import.arg(option).arg(certificates.file(file));
     }
     let refused = import.env("RAFT_PROXY_LISTEN_PASSWORD", "wrong").output().unwrap();
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("WRONGPASS"), "{refused:?}");
+    assert!(stderr(&refused).contains("WRONGPASS"), "{refused:?}");
 
     let report = succeeded(import.env("RAFT_PROXY_LISTEN_PASSWORD", "secret").output().unwrap());
     assert!(report.contains(&format!("The cluster has {} keys", ROUNDS + 2)), "{report}");

@@ -13,10 +13,10 @@ mod refusals;
 mod selection;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
+use tests::cli::succeeded;
 use tests::cluster::binary;
-use tests::differential::resp::Frame;
 use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::Stock;
@@ -34,24 +34,9 @@ fn command_to(path: &Path, port: u16) -> Command {
     command
 }
 
-/// The standard output of a command that must have succeeded.
-#[track_caller]
-fn succeeded(output: Output) -> String {
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
 #[track_caller]
 fn import(path: &Path, port: u16) -> String {
     succeeded(command_to(path, port).output().unwrap())
-}
-
-/// Sends a command that must succeed.
-#[track_caller]
-fn call(client: &mut Client, args: &[&[u8]]) -> Frame {
-    let reply = client.call(args);
-    assert!(!matches!(reply, Frame::Error(_)), "{}: {reply:?}", args[0].escape_ascii());
-    reply
 }
 
 /// Sends semicolon-separated commands, which must succeed.

@@ -5,7 +5,7 @@ use std::fs;
 use tests::contents;
 use tests::stock::{Flavor, Stock};
 
-use super::{call, empty, empty_node, import};
+use super::{empty, empty_node, import};
 
 /// A string of less than 16 KiB.
 fn string(bytes: &[u8]) -> Vec<u8> {
@@ -70,8 +70,8 @@ fn encodings_of_redis_2_to_6_are_read() {
     let ours = &mut node.client();
     empty(ours);
     for (key, kind, value) in &values {
-        call(ours, &[b"RESTORE", key.as_bytes(), b"0", &seal(&[&[*kind][..], value].concat(), 6)]);
+        ours.call_ok(&[b"RESTORE", key.as_bytes(), b"0", &seal(&[&[*kind][..], value].concat(), 6)]);
     }
-    call(ours, &[b"SET", b"timed", b"v", b"EXAT", b"2147483647"]);
+    ours.call_ok(&[b"SET", b"timed", b"v", b"EXAT", b"2147483647"]);
     contents::assert_equal(reference.port, node.port);
 }

@@ -6,10 +6,11 @@ use adapter::memory::MemoryKeyspace;
 use adapter::{KeyspaceMut, Reply};
 use proptest::prelude::*;
 use tempfile::NamedTempFile;
+use tests::cli::succeeded;
 use tests::solo::Solo;
 
 use super::refusals::refusal;
-use super::{command_to, empty_node, succeeded};
+use super::{command_to, empty_node};
 
 const NAMES: &[u8] = b"\x02\x01f\x01g";
 const PACKED_NAMES: &[u8] = b"\x0d\x0d\0\0\0\x02\0\x81f\x02\x81g\x02\xff";

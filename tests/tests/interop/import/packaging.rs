@@ -6,11 +6,12 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
+use tests::cli::{stderr, succeeded};
 use tests::contents;
 use tests::stock::{Flavor, Stock};
 
 use super::refusals::{aof, refusal};
-use super::{command_to, empty, empty_node, import, run, save, succeeded};
+use super::{command_to, empty, empty_node, import, run, save};
 
 fn shell(directory: &Path, script: &str) {
     succeeded(Command::new("sh").args(["-ec", script]).current_dir(directory).output().unwrap());
@@ -94,7 +95,7 @@ fn a_truncated_aof_is_loaded_as_redis_loads_it() {
         let path = directory.path().join("appendonly.aof");
         fs::write(&path, &whole[..whole.len() - cut]).unwrap();
         let output = command_to(&path, node.port).output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stderr).contains("which is truncated"), "{output:?}");
+        assert!(stderr(&output).contains("which is truncated"), "{output:?}");
         succeeded(output);
         let redis = Stock::start_in(Flavor::Redis8, directory, &["--appendonly", "yes"]);
         contents::assert_equal(node.port, redis.port);

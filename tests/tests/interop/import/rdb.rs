@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use tests::cli::succeeded;
 use tests::cluster::Cluster;
 use tests::contents;
 use tests::differential::resp::Frame;
@@ -10,11 +11,11 @@ use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
 use super::data::{assert_same_stream_state, fill};
-use super::{call, command, command_to, empty, empty_node, import, run, save, succeeded};
+use super::{command, command_to, empty, empty_node, import, run, save};
 
 /// Everything about the consumer groups of the stream, times included.
 fn groups(client: &mut Client) -> String {
-    let Frame::Array(info) = call(client, &[b"XINFO", b"STREAM", b"stream", b"FULL"]) else { panic!() };
+    let Frame::Array(info) = client.call_ok(&[b"XINFO", b"STREAM", b"stream", b"FULL"]) else { panic!() };
     format!("{:?}", info.last().unwrap())
 }
 
@@ -31,12 +32,12 @@ fn restore_accepts_every_payload() {
             run(theirs, &format!("SELECT {database}"));
             run(ours, &format!("SELECT {database}"));
             let (key, deadline) = (key.bytes().unwrap(), value.deadline.unwrap_or(0).to_string());
-            let payload = call(theirs, &[b"DUMP", key]);
+            let payload = theirs.call_ok(&[b"DUMP", key]);
             let reply =
                 ours.call(&[b"RESTORE", key, deadline.as_bytes(), payload.bytes().unwrap(), b"ABSTTL"]);
             assert_eq!(format!("{reply:?}"), "+OK", "{flavor:?}: {}", key.escape_ascii());
         }
-        call(ours, &[b"FUNCTION", b"RESTORE", call(theirs, &[b"FUNCTION", b"DUMP"]).bytes().unwrap()]);
+        ours.call_ok(&[b"FUNCTION", b"RESTORE", theirs.call_ok(&[b"FUNCTION", b"DUMP"]).bytes().unwrap()]);
         assert_eq!(expected.differences(&contents::of(node.port)), "", "{flavor:?}");
         if flavor == Flavor::Redis8 {
             assert_same_stream_state([theirs, ours]);

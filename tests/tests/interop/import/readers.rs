@@ -15,7 +15,7 @@ use tests::stock::{Flavor, Stock};
 
 use super::data::{LATER, fill};
 use super::old_formats::{seal, zipmap};
-use super::{call, run, save};
+use super::{run, save};
 
 fn borrowed(args: &[Bytes]) -> Vec<&[u8]> {
     args.iter().map(|arg| &arg[..]).collect()
@@ -31,7 +31,7 @@ fn a_payload_and_its_commands_give_the_same_value() {
         for (_, key) in tests::contents::of(server.port).values.keys().filter(|(database, _)| *database == 0)
         {
             let key = key.bytes().unwrap();
-            let payload = call(client, &[b"DUMP", key]);
+            let payload = client.call_ok(&[b"DUMP", key]);
             let payload = payload.bytes().unwrap();
             let (mut restored, mut replayed) = (MemoryKeyspace::new(1), MemoryKeyspace::new(1));
             command::write(&mut restored, &[b"RESTORE", key, b"0", payload], 0).unwrap();
@@ -191,8 +191,12 @@ fn an_entry_of_cluster_version_4_accepts_no_more_than_it_did() {
         let server = Stock::start(flavor, &[]);
         let client = &mut server.client();
         run(client, "SET string v; XADD stream 1-1 f v");
-        call(client, &[b"FUNCTION", b"LOAD", b"#!lua name=l\nredis.register_function('f', function() end)"]);
-        let mut dump = |args: &[&[u8]]| call(client, args).bytes().unwrap().to_vec();
+        client.call_ok(&[
+            b"FUNCTION",
+            b"LOAD",
+            b"#!lua name=l\nredis.register_function('f', function() end)",
+        ]);
+        let mut dump = |args: &[&[u8]]| client.call_ok(args).bytes().unwrap().to_vec();
         calls.push(vec![b"FUNCTION".to_vec(), b"RESTORE".to_vec(), dump(&[b"FUNCTION", b"DUMP"])]);
         let mut payloads = vec![dump(&[b"DUMP", b"string"]), dump(&[b"DUMP", b"stream"])];
         if flavor == Flavor::Redis8 {

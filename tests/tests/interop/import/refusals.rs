@@ -4,18 +4,16 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use tests::cli::assert_exits;
 use tests::contents::{self, Contents};
 use tests::raw::encode;
 use tests::stock::{Flavor, Stock};
 
-use super::{call, command_to, empty, empty_node, run, save};
+use super::{command_to, empty, empty_node, run, save};
 
 #[track_caller]
 pub(super) fn refusal(mut command: Command, cause: &str) {
-    let output = command.output().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{cause}: {error}");
-    assert!(error.contains(cause), "{cause}: {error}");
+    assert_exits(&command.output().unwrap(), 1, cause);
 }
 
 /// An AOF with enough good commands for several batches, and then these.
@@ -104,7 +102,7 @@ fn the_target_must_be_an_empty_cluster() {
     run(ours, "SELECT 11; SET other ours");
     refusal(command_to(&path, node.port), "not empty: database 11 has 1 keys");
     empty(ours);
-    call(ours, &[b"FUNCTION", b"LOAD", b"#!lua name=l\nredis.register_function('f', function() end)"]);
+    ours.call_ok(&[b"FUNCTION", b"LOAD", b"#!lua name=l\nredis.register_function('f', function() end)"]);
     refusal(command_to(&path, node.port), "not empty: it has function libraries");
     assert_eq!(contents::of(node.port).keys(), 0);
 

@@ -4,12 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use tests::cli::{stderr, succeeded};
 use tests::contents;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 
 use super::refusals::{aof, refusal};
-use super::{command_to, empty, empty_node, run, save, succeeded};
+use super::{command_to, empty, empty_node, run, save};
 
 fn with(path: &Path, node: &Solo, options: &str) -> Command {
     let mut command = command_to(path, node.port);
@@ -56,7 +57,7 @@ fn shards_are_merged_unless_a_key_appears_twice() {
             String::from_utf8_lossy(&output.stdout).contains(&format!(" {count} of 5 keys")),
             "{output:?}"
         );
-        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("no key matches"), count == 0);
+        assert_eq!(stderr(&output).contains("no key matches"), count == 0);
     }
 }
 

@@ -1,10 +1,9 @@
 //! JSON documents in clusters. The replies of single commands are tested in the `adapter` crate.
 
 use std::io::Write;
-use std::process::Command;
 
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::differential::resp::Frame;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::raw::Client;
@@ -20,7 +19,7 @@ fn start(engines: &[Engine]) -> Cluster {
 
 /// The output of a `raft-proxy` command that must succeed.
 fn run(args: &[&str]) -> Vec<u8> {
-    let output = Command::new(binary()).args(args).output().unwrap();
+    let output = tests::cli::run(args);
     assert!(output.status.success(), "{args:?}: {output:?}");
     output.stdout
 }
@@ -40,7 +39,7 @@ fn text(client: &mut Client, key: &str) -> String {
 fn documents_are_replicated_and_survive_restarts_backups_and_exports() {
     engine::on_each(|engine| {
         let mut cluster = start(&[engine, engine, Engine::Embedded]);
-        let mut client = Client::connect(cluster.nodes[(cluster.leader() + 1) % 3].port);
+        let mut client = cluster.client((cluster.leader() + 1) % 3);
         client.check(&[
             ("SET small string", "+OK"),
             ("JSON.SET small $ 1", WRONG_TYPE),
@@ -80,14 +79,13 @@ fn documents_are_replicated_and_survive_restarts_backups_and_exports() {
         };
         cluster.assert_equal_digests();
         cluster.settle();
-        cluster.kill(0);
-        cluster.launch(0);
+        cluster.crash_and_restart(0);
         cluster.leader();
         cluster.settle();
         cluster.ports().into_iter().for_each(check);
         cluster.assert_equal_digests();
 
-        let from = format!("127.0.0.1:{}", cluster.nodes[0].port);
+        let from = cluster.address(0);
         let [backup, rdb] = ["backup", "dump.rdb"].map(|name| cluster.dir().join(name).display().to_string());
         let mut restored = Solo::prepare(&[]);
         run(&["backup", "--from", &from, &backup]);
@@ -160,7 +158,7 @@ fn protocols_notifications_and_permissions_are_those_of_the_module() {
 #[ignore = "make test-all: interoperability suite"]
 fn the_deepest_document_passes_through_the_log_and_scripts() {
     let cluster = start(&[Engine::Embedded; 3]);
-    let mut client = Client::connect(cluster.nodes[(cluster.leader() + 1) % 3].port);
+    let mut client = cluster.client((cluster.leader() + 1) % 3);
     let deepest = "{\"a\":".repeat(127) + "1" + &"}".repeat(127);
     let path = format!("${}{}", "[?@".repeat(15), "]".repeat(15));
     client.check(&[
@@ -182,7 +180,7 @@ fn the_deepest_document_passes_through_the_log_and_scripts() {
 #[ignore = "make test-all: interoperability suite"]
 fn documents_are_evicted() {
     let cluster = Cluster::start(&[Engine::Embedded]);
-    let mut client = Client::connect(cluster.nodes[0].port);
+    let mut client = cluster.client(0);
     client.check(&[("SET k v", "+OK"), ("JSON.SET d $ 1", "+OK")]);
     client.check(&[("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", "+OK")]);
     wait_for("the eviction of both keys", || client.ask("DBSIZE") == ":0");

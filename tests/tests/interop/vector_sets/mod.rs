@@ -5,6 +5,7 @@ use std::process::{Command, Output};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tests::ask::{ask, connect, wait_for};
+use tests::cli::stderr;
 use tests::cluster::{Cluster, binary};
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
@@ -115,7 +116,7 @@ fn replies_and_filters_are_those_of_redis() {
         }
         let mut python = Command::new(std::env::var_os("PYTHON").unwrap_or("python3".into()));
         let output = python.args(["-c", include_str!("redis_py.py"), &port.to_string()]).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "{}", stderr(&output));
     });
 }
 
@@ -204,13 +205,10 @@ fn a_server_without_vector_sets_is_refused_by_name() {
     valkey.client().await_info("replication", "master_link_status:up");
     let mut client = Client::connect(port);
     client.check(&[("VADD films VALUES 2 3 4 a NOQUANT", ":1")]);
-    wait_for("the refusal", || cluster.log(0).contains("is a vector set, which valkey-9 cannot store"));
+    cluster.wait_for_log(0, "is a vector set, which valkey-9 cannot store");
 
     let refused = raft_proxy(&cluster, &format!("export out.rdb --for redis-7.4 --from 127.0.0.1:{port}"));
-    assert!(
-        String::from_utf8_lossy(&refused.stderr).contains(r#"key "films" of database 0 is a vector set"#),
-        "{refused:?}"
-    );
+    assert!(stderr(&refused).contains(r#"key "films" of database 0 is a vector set"#), "{refused:?}");
     assert!(!refused.status.success() && !cluster.dir().join("out.rdb").exists());
     for step in ["export out.rdb --from", "import out.rdb --to"] {
         let output = raft_proxy(&cluster, &format!("{step} 127.0.0.1:{port}"));
@@ -224,7 +222,7 @@ fn a_server_without_vector_sets_is_refused_by_name() {
 #[ignore = "make test-all: interoperability suite"]
 fn a_replica_without_vector_sets_costs_no_snapshots_until_they_are_gone() {
     let cluster = Cluster::start(&[Engine::StandIn, Engine::Embedded]);
-    let [mut client, mut other] = [0, 1].map(|node| Client::connect(cluster.nodes[node].port));
+    let [mut client, mut other] = [0, 1].map(|node| cluster.client(node));
     let fill: String = (0..5000).map(|number| format!(" k{number} v")).collect();
     client.check(&[
         (&format!("MSET{fill}"), "+OK"),

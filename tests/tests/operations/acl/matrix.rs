@@ -12,6 +12,7 @@ use adapter::command::{self, Flags, Named};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tests::certificates::Certificates;
+use tests::cli::stderr;
 use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
@@ -162,15 +163,12 @@ impl Fixture {
             ("tls_http.auth_clients_user", "CN"),
         ];
         certificates.give(&mut cluster, &settings);
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        cluster.form();
         let (leader, port) = (cluster.leader(), cluster.nodes[0].port);
         for user in [&["reader", "--read-only"][..], &["app"]] {
-            let added = Command::new(binary())
-                .args(["ctl", "--addr", &format!("127.0.0.1:{port}"), "user", "add"])
-                .args(user)
-                .output()
-                .unwrap();
+            let added = tests::cli::run(
+                &[&["ctl", "--addr", &format!("127.0.0.1:{port}"), "user", "add"], user].concat(),
+            );
             assert!(added.status.success(), "{added:?}");
         }
         let password = "one-for-all".to_owned();
@@ -358,7 +356,7 @@ fn check_verbs(house: &Fixture, port: u16, who: UserKind, way: Transport) {
             ctl.args(["--user", who.name()]).env("RAFT_PROXY_LISTEN_PASSWORD", &house.password);
         }
         let output = ctl.args(verb.split(' ')).output().unwrap();
-        let told = String::from_utf8_lossy(&output.stderr);
+        let told = stderr(&output);
         assert_eq!(!is_refused(&told), is_allowed, "{who:?} {way:?} {verb}: {output:?}");
     }
 }

@@ -85,8 +85,7 @@ fn users_survive_restarts_and_flushall_and_a_new_password_keeps_connections() {
         }
     });
     for (index, port) in ports.into_iter().enumerate() {
-        cluster.stop(index);
-        cluster.launch(index);
+        cluster.restart(index);
         cluster.leader();
         let mut app = login(port, "app");
         assert!(app.ask("FLUSHALL").starts_with("-NOPERM"));
@@ -171,7 +170,6 @@ fn a_transaction_is_checked_against_the_permissions_at_exec() {
 fn a_node_that_gets_a_snapshot_knows_the_users() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.snapshot_log_bytes", "1MiB")]);
     let ports = cluster.ports();
-    cluster.wait_for_newest_version();
     cluster.stop(2);
     cluster.leader();
     let mut admin = Client::connect(ports[0]);
@@ -225,7 +223,6 @@ fn users_are_created_by_ctl_and_loaded_from_a_file() {
 fn an_early_connection_must_authenticate_once_the_node_catches_up() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
-    cluster.wait_for_newest_version();
     let late = (cluster.leader() + 1) % 3;
     cluster.stop(late);
     let others: Vec<usize> = (0..3).filter(|index| *index != late).collect();
@@ -277,7 +274,6 @@ fn http_requires_permission_for_the_equivalent_command() {
 fn a_restarted_node_accepts_a_user_created_while_it_was_down() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
-    cluster.wait_for_newest_version();
     for round in 0..5 {
         cluster.kill(2);
         cluster.leader();
@@ -292,7 +288,6 @@ fn a_restarted_node_accepts_a_user_created_while_it_was_down() {
 fn a_restarted_node_enforces_revocations_made_while_it_was_down() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
-    cluster.wait_for_newest_version();
     let late = (cluster.leader() + 1) % 3;
     let others: Vec<usize> = (0..3).filter(|index| *index != late).collect();
     let mut admin = Client::connect(ports[others[0]]);

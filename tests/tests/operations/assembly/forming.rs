@@ -1,15 +1,15 @@
 //! A cluster bootstraps exactly once, despite crashes and lost volumes.
 
 use std::fs;
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
 use tests::ask::wait_for;
 use tests::cluster::{Cluster, SECRET, binary};
 use tests::engine::Engine::Embedded;
 
 use super::{
-    address, assert_value, assert_waits, call, configure, data_dir, file, launch_until, lose_volume, prepare,
-    status, wait_for_members, write,
+    assert_value, assert_waits, call, configure, file, launch_until, lose_volume, prepare, status,
+    wait_for_members, write,
 };
 
 const NEEDS_ALL: &str = "a new cluster needs all 3 nodes";
@@ -26,9 +26,8 @@ fn start() -> Cluster {
 
 fn run(args: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
-    let Output { status, stdout, stderr } =
-        command.args(args).env("RAFT_PROXY_CLUSTER_SECRET", SECRET).stdin(Stdio::null()).output().unwrap();
-    (status.code(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned())
+    let output = command.args(args).env("RAFT_PROXY_CLUSTER_SECRET", SECRET).output().unwrap();
+    (output.status.code(), tests::cli::text(&output))
 }
 
 #[test]
@@ -51,7 +50,7 @@ fn a_cluster_forms_when_all_are_there_despite_crashes_during_the_bootstrap() {
     cluster.kill(0);
     cluster.kill(2);
     cluster.launch(0);
-    wait_for("a second founder", || cluster.log(1).contains("or for every member to report"));
+    cluster.wait_for_log(1, "or for every member to report");
     let id = status(&cluster, 0).cluster_id;
     // It loses its volume again, after the second node has adopted its cluster id.
     lose_volume(&mut cluster, 0);
@@ -60,7 +59,7 @@ fn a_cluster_forms_when_all_are_there_despite_crashes_during_the_bootstrap() {
 
     assert_eq!(wait_for_members(&cluster, &[0, 1, 2]), [1, 2, 3]);
     assert_eq!(status(&cluster, 2).cluster_id, id);
-    wait_for("the ACL file in the log", || !data_dir(&cluster, 2).join("acl-file-pending").exists());
+    wait_for("the ACL file in the log", || !cluster.data_dir(2).join("acl-file-pending").exists());
     wait_for("its user", || {
         call(&cluster, 2, "ACL USERS") == Ok(["app", "default"].map(str::to_owned).to_vec())
     });
@@ -90,8 +89,8 @@ fn lost_volumes_never_make_a_second_cluster() {
 
     // One volume is found again.
     cluster.kill(1);
-    fs::remove_dir_all(data_dir(&cluster, 1)).unwrap();
-    fs::rename(volume, data_dir(&cluster, 1)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    fs::rename(volume, cluster.data_dir(1)).unwrap();
     cluster.launch(1);
     assert!(matches!(wait_for_members(&cluster, &[0, 1, 2])[..], [(4..), 2, 3]));
     assert_eq!(status(&cluster, 0).cluster_id, id);
@@ -108,7 +107,7 @@ fn after_the_loss_of_all_volumes_an_old_one_cannot_enter_the_new_cluster() {
     wait_for_members(&cluster, &[0, 1, 2]);
     assert_ne!(status(&cluster, 0).cluster_id, old_id);
     lose_volume(&mut cluster, 2);
-    fs::rename(&volumes[2], data_dir(&cluster, 2)).unwrap();
+    fs::rename(&volumes[2], cluster.data_dir(2)).unwrap();
     cluster.launch(2);
     assert_eq!(status(&cluster, 2).cluster_id, old_id);
     assert_value(&cluster, 0, "kept", None);
@@ -118,14 +117,14 @@ fn after_the_loss_of_all_volumes_an_old_one_cannot_enter_the_new_cluster() {
 #[test]
 fn a_backup_is_restored_on_one_node_and_the_others_join_it() {
     let mut cluster = start();
-    let (backup, config, data) = (cluster.dir().join("backup"), file(&cluster), data_dir(&cluster, 1));
+    let (backup, config, data) = (cluster.dir().join("backup"), file(&cluster), cluster.data_dir(1));
     let [backup, config, data] = [&backup, &config, &data].map(|path| path.to_str().unwrap());
-    let from = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let from = cluster.address(0);
     wait_for("a backup", || run(&["backup", "--from", &from, backup]).0 == Some(0));
     for index in 0..3 {
         lose_volume(&mut cluster, index);
     }
-    let raft = address(&cluster, 1);
+    let raft = cluster.nodes[1].raft_address();
     let restore = ["restore", backup, "--config", config, "--node-data-dir", data, "--listen-raft", &raft];
     let (code, said) = run(&restore);
     assert!(code != Some(0) && said.contains("restore on one node only"), "{said}");

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use raft::status::NodeStatus;
 use redis::FromRedisValue;
-use tests::ask::{ask, text_of, wait_for};
+use tests::ask::{ask, retry, text_of, wait_for, wait_for_some};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::ports;
@@ -33,25 +33,17 @@ fn file(cluster: &Cluster) -> PathBuf {
     cluster.dir().join("cluster.conf")
 }
 
-fn address(cluster: &Cluster, index: usize) -> String {
-    format!("{}:{}", cluster.nodes[index].host, cluster.nodes[index].raft_port)
-}
-
 /// Writes the shared file for the first `size` nodes, followed by `more`, and waits until the running nodes use it.
 fn configure(cluster: &Cluster, size: usize, more: &str) {
-    let join: Vec<String> = (0..size).rev().map(|index| address(cluster, index)).collect();
+    let join: Vec<String> = (0..size).rev().map(|index| cluster.nodes[index].raft_address()).collect();
     let text = format!("[node]\nwatch_config = true\n[cluster]\njoin = {join:?}\nsize = {size}\n{more}");
     let temporary = cluster.dir().join("next.conf");
     fs::write(&temporary, text).unwrap();
     fs::rename(temporary, file(cluster)).unwrap();
-    for index in running(cluster) {
+    for index in cluster.running() {
         let size = ("cluster.size".to_owned(), size.to_string());
         wait_for("the reload", || call(cluster, index, "CONFIG GET cluster.size") == Ok(size.clone()));
     }
-}
-
-fn running(cluster: &Cluster) -> impl Iterator<Item = usize> {
-    (0..cluster.nodes.len()).filter(|index| cluster.runs(*index))
 }
 
 fn call<T: FromRedisValue>(cluster: &Cluster, index: usize, line: &str) -> Result<T, String> {
@@ -65,29 +57,22 @@ fn write(cluster: &Cluster, index: usize, line: &str) {
 
 #[track_caller]
 fn assert_value(cluster: &Cluster, index: usize, key: &str, wanted: Option<&str>) {
-    let mut read = Err(String::new());
-    wait_for("a read", || {
-        read = call::<Option<String>>(cluster, index, &format!("GET {key}"));
-        read.is_ok()
-    });
-    assert_eq!(read.unwrap().as_deref(), wanted);
+    let read = retry("a read", || call::<Option<String>>(cluster, index, &format!("GET {key}")));
+    assert_eq!(read.as_deref(), wanted);
 }
 
 /// A node's own status, whichever id it has.
 fn status(cluster: &Cluster, index: usize) -> NodeStatus {
-    let mut own = None;
-    wait_for("a status", || {
+    wait_for_some("a status", || {
         let mut nodes =
             cluster.members(index).unwrap_or_default().into_iter().filter_map(|member| member.node);
-        own = nodes.find(|node| node.process_id == cluster.pid(index));
-        own.is_some()
-    });
-    own.unwrap()
+        nodes.find(|node| node.process_id == cluster.pid(index))
+    })
 }
 
 /// Waits until the nodes with these indexes are the only members, all vote, and all agree on that. Returns their ids.
 fn wait_for_members(cluster: &Cluster, indexes: &[usize]) -> Vec<u64> {
-    let wanted: BTreeSet<String> = indexes.iter().map(|index| address(cluster, *index)).collect();
+    let wanted: BTreeSet<String> = indexes.iter().map(|index| cluster.nodes[*index].raft_address()).collect();
     let agrees = |index: &usize| {
         let members = cluster.members(*index).unwrap_or_default();
         members.len() == wanted.len()
@@ -113,26 +98,20 @@ fn assert_waits(cluster: &Cluster, index: usize, reason: &str) {
     };
     wait_for(reason, is_latest);
     assert_eq!(status(cluster, index).cluster_id, "");
-    assert!(!data_dir(cluster, index).join("identity").exists());
-}
-
-fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
-    cluster.nodes[index].dir.join("data")
+    assert!(!cluster.data_dir(index).join("identity").exists());
 }
 
 /// Kills a node and takes its volume and its log away. Returns where the volume is now.
 fn lose_volume(cluster: &mut Cluster, index: usize) -> PathBuf {
     let lost = cluster.dir().join(format!("lost-{}", cluster.pid(index)));
     cluster.kill(index);
-    fs::rename(data_dir(cluster, index), &lost).unwrap();
+    fs::rename(cluster.data_dir(index), &lost).unwrap();
     fs::rename(cluster.log_path(index), lost.with_extension("log")).unwrap();
     lost
 }
 
 /// Starts a node and waits until it has stopped itself at a failpoint.
 fn launch_until(cluster: &mut Cluster, index: usize, step: &str) {
-    cluster.nodes[index].stop_at = Some(step.to_owned());
-    cluster.launch(index);
-    cluster.nodes[index].stop_at = None;
+    cluster.launch_with_failpoint(index, step);
     wait_for(step, || tests::process::hangs(cluster.pid(index)));
 }

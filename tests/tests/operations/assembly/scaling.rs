@@ -8,8 +8,7 @@ use tests::engine::Engine::{Embedded, StandIn};
 use tests::raw::Client;
 
 use super::{
-    assert_value, assert_waits, call, configure, data_dir, launch_until, prepare, status, wait_for_members,
-    write,
+    assert_value, assert_waits, call, configure, launch_until, prepare, status, wait_for_members, write,
 };
 
 const REMOVAL: &str = "[raft]\nremove_dead_after = \"500ms\"\nremove_dead_min_voters = 1\n";
@@ -40,15 +39,14 @@ fn a_cluster_grows_shrinks_and_grows_again_on_the_old_volumes() {
 
     configure(&cluster, 5, "");
     launch_until(&mut cluster, 3, "removed-file-moved");
-    cluster.kill(3);
-    cluster.launch(3);
+    cluster.crash_and_restart(3);
     cluster.launch(4);
     let second = wait_for_members(&cluster, &[0, 1, 2, 3, 4]);
     assert!(second[..3] == first[..3] && second[3..].iter().all(|id| !first.contains(id)), "{second:?}");
     for index in [3, 4] {
         assert_value(&cluster, index, "old", None);
         assert_value(&cluster, index, "new", Some("2"));
-        assert!(!data_dir(&cluster, index).join("removed").exists());
+        assert!(!cluster.data_dir(index).join("removed").exists());
     }
     wait_for("Kiwi to be refilled", || is_on_kiwi("new") && !is_on_kiwi("old"));
     cluster.assert_equal_digests();
@@ -91,7 +89,7 @@ fn a_listed_member_that_is_removed_while_it_runs_exits_and_comes_back() {
     cluster.kill(1);
     cluster.launch(2);
     assert_waits(&cluster, 2, "it was removed, and no member of its cluster answers");
-    assert!(data_dir(&cluster, 2).join("removed/log").exists());
+    assert!(cluster.data_dir(2).join("removed/log").exists());
     cluster.launch(0);
     cluster.launch(1);
     assert!(matches!(wait_for_members(&cluster, &[0, 1, 2])[..], [1, 2, (4..)]));

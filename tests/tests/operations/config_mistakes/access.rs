@@ -8,7 +8,7 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::{Cluster, binary};
 use tests::engine::Engine::{Embedded, StandIn};
 
-use super::{NO_AUTH, assert_says, connect, log_in, outcome, run, wait_for_log, with_file};
+use super::{NO_AUTH, assert_says, connect, log_in, outcome, run, with_file};
 
 const USERS: &str =
     "\u{feff}# Our users\r\nuser default off\r\nuser admin on >pw ~* &* +@all +sentinel # everything\r\n";
@@ -34,8 +34,7 @@ fn a_new_cluster_enforces_its_acl_file_from_the_first_connection() {
     (0..3).for_each(|index| assert_closed(&cluster, index));
     // A restart does not read the file again.
     fs::write(path, "user default on nopass ~* +@all\n").unwrap();
-    cluster.stop(0);
-    cluster.launch(0);
+    cluster.restart(0);
     log_in(&cluster, 0, "admin new");
     assert_closed(&cluster, 0);
 }
@@ -68,13 +67,13 @@ fn an_existing_cluster_is_not_changed_by_an_acl_file_and_says_so() {
     cluster.stop(0);
     fs::write(path, USERS).unwrap();
     cluster.launch_all();
-    wait_for_log(&cluster, "are not in effect in this existing cluster; run ACL LOAD");
+    cluster.wait_for_log(0, "are not in effect in this existing cluster; run ACL LOAD");
     let joiner = cluster.add(Embedded);
     let (file, seed) = (cluster.dir().join("file"), format!("127.0.0.1:{}", cluster.nodes[0].raft_port));
     cluster.nodes[joiner].set("listen.acl_file", file.to_str().unwrap());
     cluster.nodes[joiner].set("cluster.join", &seed);
     cluster.launch(joiner);
-    wait_for("the new node's warning", || cluster.log(joiner).contains("run ACL LOAD"));
+    cluster.wait_for_log(joiner, "run ACL LOAD");
     wait_for("a write", || connect(&cluster, 0).ask("SET k v") == "+OK");
 }
 
@@ -120,12 +119,12 @@ fn a_reload_removes_the_password_only_if_the_file_says_so() {
     cluster.nodes[0].environment.push(("RAFT_PROXY_LISTEN_PASSWORD".to_owned(), String::new()));
     cluster.launch(0);
     assert_closed(&cluster, 0);
-    wait_for_log(&cluster, "RAFT_PROXY_LISTEN_PASSWORD: is empty and is ignored");
+    cluster.wait_for_log(0, "RAFT_PROXY_LISTEN_PASSWORD: is empty and is ignored");
     let mut admin = log_in(&cluster, 0, "pw");
     let reload = |text: &str, logged: &str| {
         fs::write(&path, text).unwrap();
         cluster.signal(0, Signal::SIGHUP);
-        wait_for_log(&cluster, logged);
+        cluster.wait_for_log(0, logged);
     };
     reload("", "listen.password: is no longer set");
     assert_closed(&cluster, 0);
@@ -144,8 +143,7 @@ fn reset_access_reopens_a_locked_out_cluster_once() {
     admin.check(&[("ACL SETUSER app on >pw ~* +@read", "+OK"), ("ACL SETUSER default off -@all", "+OK")]);
     cluster.stop(1);
     let mut reset = Command::new(binary());
-    let (code, said) =
-        outcome(reset.args(["reset-access", "--node-data-dir"]).arg(cluster.nodes[1].dir.join("data")));
+    let (code, said) = outcome(reset.args(["reset-access", "--node-data-dir"]).arg(cluster.data_dir(1)));
     assert_eq!(code, 0, "{said}");
     let password = said.split_whitespace().last().unwrap();
     cluster.launch(1);
@@ -154,8 +152,7 @@ fn reset_access_reopens_a_locked_out_cluster_once() {
     wait_for("the other nodes to know it", || other.ask(&format!("AUTH {password}")) == "+OK");
     other.check(&[("GET k", "\"v\""), ("ACL SETUSER default resetpass >mine", "+OK")]);
     assert_closed(&cluster, 2);
-    cluster.stop(1);
-    cluster.launch(1);
+    cluster.restart(1);
     log_in(&cluster, 1, "app pw").check(&[("AUTH mine", "+OK")]);
 }
 
@@ -180,14 +177,13 @@ fn the_acl_file_survives_the_adoption_of_a_kiwis_data() {
 #[test]
 fn a_member_that_rejoins_after_losing_its_data_does_not_change_the_users() {
     let (mut cluster, path) = with_file(3, "listen.acl_file", "");
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
     cluster.settle();
     cluster.stop(0);
-    fs::remove_dir_all(cluster.nodes[0].dir.join("data")).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     fs::write(path, USERS).unwrap();
     cluster.launch(0);
-    wait_for_log(&cluster, "run ACL LOAD");
+    cluster.wait_for_log(0, "run ACL LOAD");
     wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
 }

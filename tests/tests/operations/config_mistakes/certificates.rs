@@ -11,7 +11,7 @@ use tests::engine::Engine::Embedded;
 use tests::http;
 use tls::issue::Authority;
 
-use super::{assert_says, connect, outcome, run, wait_for_log};
+use super::{assert_says, connect, outcome, run};
 
 /// The first of January 2044, when the certificates of [`Authority`] expire.
 const EXPIRY: u64 = 2_335_219_200;
@@ -101,7 +101,7 @@ fn a_renewal_shows_without_a_tls_connection_and_an_expired_certificate_is_not_ta
 
     certificates.issue_expired("node-1");
     cluster.signal(0, Signal::SIGHUP);
-    wait_for_log(&cluster, "was reloaded");
+    cluster.wait_for_log(0, "was reloaded");
     assert!(cluster.log(0).contains("has expired on 2021-01-01"), "{}", cluster.log(0));
     assert_eq!(certificates.redis(cluster.nodes[0].port, Some("client")).ask("PING"), "+PONG");
     assert_eq!([expiry("resp"), expiry("raft")], [EXPIRY; 2]);

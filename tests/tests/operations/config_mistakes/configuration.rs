@@ -7,7 +7,7 @@ use std::process::Command;
 use tests::cluster::{Cluster, binary};
 use tests::engine::Engine::Embedded;
 
-use super::{assert_says, connect, outcome, run, wait_for_log, with_file};
+use super::{assert_says, connect, outcome, run, with_file};
 
 const SAMPLE: &str = "the-same-random-text-on-all-nodes";
 
@@ -36,7 +36,7 @@ fn a_node_with_a_sample_secret_may_join_a_cluster_but_not_found_one() {
     let mut cluster = Cluster::prepare(&[], &[("cluster.secret", SAMPLE)]);
     let index = cluster.add(Embedded);
     cluster.launch(index);
-    wait_for_log(&cluster, "ready for clients");
+    cluster.wait_for_log(0, "ready for clients");
     let reply = connect(&cluster, index).ask("RAFT.CLUSTER INIT");
     assert!(reply.starts_with("-ERR") && reply.contains("is a sample from the manual"), "{reply}");
 }
@@ -90,8 +90,8 @@ fn common_spellings_are_read_and_survive_a_rewrite() {
         client.check(&[("CONFIG SET maxclients 70", "+OK"), ("CONFIG REWRITE", "+OK")]);
         cluster.stop(0);
     }
-    wait_for_log(&cluster, "raft.request_timeout: 9000 has no unit and is read as milliseconds (9s)");
-    wait_for_log(&cluster, "so no member is removed automatically");
+    cluster.wait_for_log(0, "raft.request_timeout: 9000 has no unit and is read as milliseconds (9s)");
+    cluster.wait_for_log(0, "so no member is removed automatically");
 }
 
 #[test]

@@ -19,10 +19,7 @@ const NO_AUTH: &str = "-NOAUTH Authentication required.";
 /// The exit code and the output of a command whose standard input is closed, so that `serve` stops once it is ready.
 fn outcome(command: &mut Command) -> (i32, String) {
     let output = command.stdin(Stdio::null()).output().unwrap();
-    (
-        output.status.code().unwrap(),
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
-    )
+    (output.status.code().unwrap(), tests::cli::text(&output))
 }
 
 /// Runs `check` or `serve` on a configuration, with the data directory `dir/data`.
@@ -72,8 +69,4 @@ fn log_in(cluster: &Cluster, index: usize, login: &str) -> Client {
     client.check(&[(&format!("AUTH {login}"), "+OK")]);
     wait_for("the node to serve", || client.ask("EXISTS none") == ":0");
     client
-}
-
-fn wait_for_log(cluster: &Cluster, part: &str) {
-    wait_for(part, || cluster.log(0).contains(part));
 }

@@ -92,7 +92,7 @@ for client in single, cluster, sentinel:
         "--read-only",
     ]);
     let added: serde_json::Value = serde_json::from_slice(&ctl.output().unwrap().stdout).unwrap();
-    let mut python = Command::new(std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned()));
+    let mut python = Command::new(tests::env::python());
     python.args(["-c", PROGRAM, &port, added["password"].as_str().unwrap()]);
     assert_says(outcome(&mut python), 0, "refused\nrefused\nrefused\n");
 }

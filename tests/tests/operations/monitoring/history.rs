@@ -46,7 +46,7 @@ fn the_history_survives_a_crash_and_is_queried_by_range_and_step() {
     assert_eq!(echoes("from=-3d&to=-2d"), []);
     assert!(echoes("step=1ms").is_sorted_by(|a, b| a.0 < b.0));
 
-    ask::<()>(&mut cluster.connect(0), "SET k v").unwrap();
+    cluster.run(0, "SET k v");
     for (name, labels) in [
         ("raft_proxy_write_duration_seconds_bucket", json!({"le": "+Inf"})),
         ("raft_proxy_command_duration_seconds_count", json!({"cmd": "set"})),
@@ -90,7 +90,7 @@ fn an_unwritable_history_logs_one_warning_and_resumes() {
     cluster.launch_all();
     let warnings = || cluster.log(0).matches("the metric history cannot be written").count();
     wait_for("the warning", || warnings() > 0);
-    ask::<()>(&mut cluster.connect(0), "SET k v").unwrap();
+    cluster.run(0, "SET k v");
     fs::remove_file(&directory).unwrap();
     wait_for("a sample", || !samples(cluster.http(0), "name=raft_proxy_term", json!({})).is_empty());
     assert_eq!(warnings(), 1);

@@ -91,7 +91,7 @@ impl Clients {
 /// Whether a `ctl` subcommand succeeds against a node.
 fn is_well(cluster: &Cluster, certificates: &Certificates, index: usize, what: &[&str]) -> bool {
     let mut ctl = Command::new(binary());
-    ctl.args(["ctl", "--addr", &format!("127.0.0.1:{}", cluster.nodes[index].port)]).args(what);
+    ctl.args(["ctl", "--addr", &cluster.address(index)]).args(what);
     if cluster.nodes[index].settings.iter().any(|(name, value)| name == "tls.mode" && value == "require") {
         let file = |name: &str| certificates.file(name);
         ctl.arg("--cacert")
@@ -170,8 +170,7 @@ fn a_loaded_cluster_enables_tls_and_rotates_its_ca_and_secret_without_client_err
     certificates.issue("client", None);
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
     certificates.give(&mut cluster, &[]);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     let clients = Clients {
         ports: cluster.ports(),
         speak_tls: AtomicBool::new(false),
@@ -210,9 +209,8 @@ fn a_loaded_cluster_enables_tls_and_rotates_its_ca_and_secret_without_client_err
         assert_eq!(clients.connections.load(Ordering::Relaxed), connections, "no connection has ended");
 
         // From now on, a connecting node trusts only the new CA, and needs the new secret.
-        cluster.kill(0);
-        cluster.launch(0);
-        wait_for("the old secret to be refused", || cluster.log(0).contains("cluster.secret differs"));
+        cluster.crash_and_restart(0);
+        cluster.wait_for_log(0, "cluster.secret differs");
         cluster.kill(0);
         cluster.nodes[0].environment.push(("RAFT_PROXY_CLUSTER_SECRET".to_owned(), NEXT.to_owned()));
         cluster.launch(0);

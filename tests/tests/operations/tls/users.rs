@@ -9,7 +9,6 @@ use tests::certificates::Certificates;
 use tests::cluster::{Cluster, binary};
 use tests::engine::Engine::Embedded;
 use tests::ports;
-use tests::raw::Client;
 
 const NO_AUTH: &str = "NOAUTH Authentication required.";
 
@@ -26,9 +25,8 @@ fn start(certificates: &Certificates, names: &[&str]) -> Cluster {
     certificates.give(&mut cluster, &settings);
     let audit = cluster.dir().join("audit.log");
     cluster.nodes[0].set("audit.file", audit.to_str().unwrap());
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    Client::connect(cluster.nodes[1].port).check(&[
+    cluster.form();
+    cluster.client(1).check(&[
         ("ACL SETUSER root on ~* &* +@all", "+OK"),
         ("ACL SETUSER app on ~app:* +@all -@admin", "+OK"),
         ("ACL SETUSER gone off ~* +@all", "+OK"),

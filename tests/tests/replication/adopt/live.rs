@@ -97,8 +97,7 @@ fn a_kiwi_is_served_adopted_under_load_and_given_back() {
         assert!(ask::<i64>(&mut client, "TTL w:1:0").unwrap() > 80_000);
         assert_eq!(ask(&mut client, "ACL USERS"), Ok(["ann", "default"].map(String::from)));
         assert_has(ctl(ports[1], "adopt").unwrap(), "No Kiwi has data left");
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
         assert_eq!(cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
 
         ctl(ports[0], "detach --read-only").unwrap();
@@ -121,8 +120,7 @@ fn a_standalone_sidecar_serves_and_adopts_its_kiwi() {
     wait_for_counter(&cluster, 0, 41);
     assert_eq!(ask(&mut cluster.connect(0), "INCR counter"), Ok(42));
     ctl(cluster.nodes[0].port, "adopt --max-pause 10s").unwrap();
-    cluster.kill(0);
-    cluster.launch(0);
+    cluster.crash_and_restart(0);
     assert_eq!(ask(&mut cluster.connect(0), "GETDEL counter"), Ok(42));
 }
 
@@ -238,8 +236,7 @@ fn an_abort_and_a_crash_at_each_step_lose_no_write() {
         cluster.launch(0);
         wait_for("the switch", || ask::<()>(&mut cluster.connect(1), "DBSIZE").is_ok());
         let record = writers.finish();
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
         ctl(ports[0], "detach --read-only").unwrap();
         record.check(&mut cluster.kiwi(0).connect());
     });

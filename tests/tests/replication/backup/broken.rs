@@ -1,8 +1,20 @@
 //! Backups that are corrupt, encrypted, interrupted, or too large for the disk.
 
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tests::cli::{json, stderr};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
+use tests::engine::Engine;
 use tests::harness::ground::Disk;
 
-use super::*;
+use super::{backup_command, fill, inspect};
+use crate::fill_with_noise;
 
 #[test]
 #[ignore = "make test-all: slow"]
@@ -10,7 +22,7 @@ fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
     let source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
     let file = source.dir().join("backup");
-    backup(&source, 0, &file);
+    source.backup(0, &file);
     let damaged = source.dir().join("damaged");
     let whole = fs::read(&file).unwrap();
     let regions = 64;
@@ -22,22 +34,18 @@ fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
         fs::write(&damaged, &bytes).unwrap();
         let output = inspect(&damaged);
         assert_eq!(output.status.code(), Some(1), "byte {at} of {} flipped", whole.len());
-        let said = stderr_of(&output);
+        let said = stderr(&output);
         assert!(said.contains("damaged: malformed snapshot: ") && said.contains(", at byte "), "{said}");
     }
     fs::write(&damaged, &whole[..whole.len() / 2]).unwrap();
-    assert!(stderr_of(&inspect(&damaged)).contains("truncated"));
+    assert!(stderr(&inspect(&damaged)).contains("truncated"));
     let empty = source.dir().join("new");
     let refused = Command::new(binary())
         .args(["restore", "--node-id", "1", "--cluster-members", "1=127.0.0.1:1", "--dir"])
         .args([&empty, &damaged])
         .output()
         .unwrap();
-    assert!(
-        !refused.status.success() && stderr_of(&refused).contains("truncated"),
-        "{}",
-        stderr_of(&refused)
-    );
+    assert!(!refused.status.success() && stderr(&refused).contains("truncated"), "{refused:?}");
     assert!(!empty.exists(), "something was made from a damaged backup");
 }
 
@@ -56,13 +64,13 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
     fs::write(at("right"), "correct horse battery staple\n").unwrap();
     fs::write(at("wrong"), "correct horse battery stable\n").unwrap();
     let file = at("backup.age");
-    let report = said(&with_passphrase(backup_command(&source, 0, &file), &at("right")));
+    let report = json(with_passphrase(backup_command(&source, 0, &file), &at("right")));
     let whole = fs::read(&file).unwrap();
     assert!(whole.starts_with(b"age-encryption.org/v1\n"));
     assert!(!whole.windows(6).any(|bytes| bytes == b"string"), "it can be read");
     // Encryption also works when writing to a pipe.
     let piped = with_passphrase(backup_command(&source, 0, Path::new("-")), &at("right"));
-    assert!(piped.status.success(), "{}", stderr_of(&piped));
+    assert!(piped.status.success(), "{}", stderr(&piped));
     fs::write(at("piped"), &piped.stdout).unwrap();
     source.stop(0);
 
@@ -72,9 +80,9 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
         command
     };
     for file in [&file, &at("piped")] {
-        assert_eq!(said(&with_passphrase(inspecting(file), &at("right")))["digest"], report["digest"]);
+        assert_eq!(json(with_passphrase(inspecting(file), &at("right")))["digest"], report["digest"]);
     }
-    assert!(stderr_of(&inspect(&file)).contains("it is encrypted: give --passphrase-file"));
+    assert!(stderr(&inspect(&file)).contains("it is encrypted: give --passphrase-file"));
     let restoring = |file: &Path| {
         let mut command = Command::new(binary());
         command.args(["restore", "--cluster-members", "1=127.0.0.1:1", "--dir"]).arg(at("data")).arg(file);
@@ -84,7 +92,7 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
         fs::write(at("broken"), bytes).unwrap();
         let restored = with_passphrase(restoring(&at("broken")), &at(passphrase));
         assert!(!restored.status.success());
-        assert!(stderr_of(&restored).contains(reason), "{reason}: {}", stderr_of(&restored));
+        assert!(stderr(&restored).contains(reason), "{reason}: {}", stderr(&restored));
         assert!(!at("data").exists(), "something was made from a broken backup");
     };
     broken(&whole, "wrong", "the passphrase is wrong");
@@ -94,21 +102,12 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
     broken(&changed, "right", "the encrypted file is corrupt or truncated at chunk");
     broken(b"KRSNAP", "right", "it is not encrypted, though a passphrase is given");
     let restored = with_passphrase(restoring(&file), &at("right"));
-    assert!(restored.status.success(), "{}", stderr_of(&restored));
+    assert!(restored.status.success(), "{}", stderr(&restored));
     assert!(at("data").exists());
 }
 
 fn names(dir: &Path) -> Vec<String> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
-}
-
-/// Writes incompressible values of 1 MiB each.
-fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
-    let noise = tests::seed::noise(1 << 20);
-    for n in 0..megabytes {
-        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * n as u8 + 1)).collect();
-        let () = redis::cmd("SET").arg(format!("noise:{n}")).arg(value).query(connection).unwrap();
-    }
 }
 
 #[test]
@@ -132,7 +131,7 @@ fn an_interrupted_backup_leaves_nothing() {
         assert!(status.success() || status.code() == Some(130), "{status}");
         // The signal may also arrive between the completion of the file and the exit.
         if status.success() || file.exists() {
-            assert_eq!(said(&inspect(&file))["keys"], 24);
+            assert_eq!(json(inspect(&file))["keys"], 24);
             fs::remove_file(&file).unwrap();
         }
         assert!(names(&dir).is_empty(), "{:?}", names(&dir));
@@ -141,11 +140,11 @@ fn an_interrupted_backup_leaves_nothing() {
     let file = dir.join("kept");
     fs::write(&file, "precious").unwrap();
     let refused = backup_command(&cluster, 0, &file).output().unwrap();
-    assert!(stderr_of(&refused).contains("already exists; --force replaces it"), "{}", stderr_of(&refused));
+    assert!(stderr(&refused).contains("already exists; --force replaces it"), "{}", stderr(&refused));
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     // The node still works, and --force replaces the file.
-    said(&backup_command(&cluster, 0, &file).arg("--force").output().unwrap());
-    assert_eq!(said(&inspect(&file))["keys"], 24);
+    json(backup_command(&cluster, 0, &file).arg("--force").output().unwrap());
+    assert_eq!(json(inspect(&file))["keys"], 24);
 }
 
 #[test]
@@ -158,13 +157,13 @@ fn a_backup_that_finds_the_disk_full_keeps_the_old_file() {
     let file = dir.join("backup");
     fs::write(&file, "precious").unwrap();
     let full = backup_command(&cluster, 0, &file).arg("--force").output().unwrap();
-    assert!(!full.status.success() && stderr_of(&full).contains("No space left"), "{}", stderr_of(&full));
+    assert!(!full.status.success() && stderr(&full).contains("No space left"), "{full:?}");
     assert_eq!(names(&dir), ["backup"]);
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     // Unlike the lazy unmount on drop, this fails if a file is still open.
     assert!(Command::new("umount").arg(&dir).status().unwrap().success());
     // The node still works.
     let file = cluster.dir().join("backup");
-    backup(&cluster, 0, &file);
-    assert_eq!(said(&inspect(&file))["keys"], 24);
+    cluster.backup(0, &file);
+    assert_eq!(json(inspect(&file))["keys"], 24);
 }

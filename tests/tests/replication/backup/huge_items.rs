@@ -6,7 +6,7 @@ use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::engine;
 
-use super::{backup, restore_all};
+use super::restore_all;
 
 const SETTINGS: [(&str, &str); 1] = [("raft.request_timeout", "5m")];
 
@@ -27,7 +27,7 @@ fn an_entry_beyond_512_mib_is_saved_backed_up_and_restored() {
         redis::cmd("XADD").arg("stream").arg("1-1").arg(&fields).exec(&mut connection).unwrap();
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("backup");
-        let report = backup(&cluster, 0, &file);
+        let report = cluster.backup(0, &file);
         ask::<()>(&mut connection, "SAVE").unwrap();
         assert!(cluster.status(0).unwrap().storage.ok);
         drop(cluster);

@@ -8,66 +8,41 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use serde_json::Value;
 use tests::ask;
-use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
+use tests::cli::{assert_exits, stderr, succeeded};
+use tests::cluster::{Cluster, binary};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
 /// Builds a `raft-proxy backup` command for a node.
 fn backup_command(cluster: &Cluster, index: usize, file: &Path) -> Command {
     let mut command = Command::new(binary());
-    command.arg("backup").args(["--from", &format!("127.0.0.1:{}", cluster.nodes[index].port)]);
+    command.arg("backup").args(["--from", &cluster.address(index)]);
     command.arg("--json").arg(file).stdin(Stdio::null());
     command
-}
-
-/// Takes a backup and returns its JSON report.
-fn backup(cluster: &Cluster, index: usize, file: &Path) -> Value {
-    said(&backup_command(cluster, index, file).output().unwrap())
 }
 
 fn inspect(file: &Path) -> Output {
     Command::new(binary()).args(["snapshot", "inspect", "--json"]).arg(file).output().unwrap()
 }
 
-fn said(output: &Output) -> Value {
-    assert!(output.status.success(), "{}", stderr_of(output));
-    serde_json::from_slice(&output.stdout).unwrap()
-}
-
-fn stderr_of(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
-
 /// Restores a node that was not started yet, from the settings with which it will run.
 fn restore(cluster: &Cluster, index: usize, file: &Path) -> Output {
-    let serve = cluster.command(index);
-    let mut command = Command::new(binary());
-    command.arg("restore").arg(file).stdin(Stdio::null()).env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
-    command.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
-    command.output().unwrap()
+    cluster.offline_command(index, "restore").arg(file).output().unwrap()
 }
 
 /// Restores all nodes of a cluster, starts them, and waits for a leader.
 fn restore_all(cluster: &mut Cluster, file: &Path) {
     for index in 0..cluster.nodes.len() {
-        let restored = restore(cluster, index, file);
-        assert!(restored.status.success(), "{}", stderr_of(&restored));
+        succeeded(restore(cluster, index, file));
     }
     cluster.launch_all();
 }
 
 fn digest_at(cluster: &Cluster, index: usize, at: u64) -> redis::RedisResult<(u64, String)> {
     redis::cmd("RAFT.DIGEST").arg("AT").arg(at).query(&mut cluster.connect(index))
-}
-
-fn digest(cluster: &Cluster, index: usize) -> (u64, String) {
-    redis::cmd("RAFT.DIGEST").query(&mut cluster.connect(index)).unwrap()
 }
 
 /// Writes the basic types, TTLs, every byte value, a multi-chunk string and a mid-sized hash.
@@ -121,7 +96,7 @@ fn back_up_under_load(engine: Engine) {
         let () = redis::cmd("SET").arg(&key).arg("x").query(&mut cluster.connect(round)).unwrap();
         let counter: u64 = redis::cmd("GET").arg("counter:0").query(&mut cluster.connect(leader)).unwrap();
         let file = cluster.dir().join(format!("{round}.backup"));
-        let told = backup(&cluster, node, &file);
+        let told = cluster.backup(node, &file);
         assert_eq!(told["cluster_id"], cluster.status(node).unwrap().cluster_id);
         assert_eq!(told["members"].as_array().unwrap().len(), 3);
         // Restore to an idle node to verify that the backup is complete and consistent.
@@ -163,8 +138,7 @@ impl StandaloneNode {
     }
 
     fn restore(&self, file: &Path) {
-        let output = self.command("restore").arg(file).stderr(Stdio::piped()).output().unwrap();
-        assert!(output.status.success(), "{}", stderr_of(&output));
+        succeeded(self.command("restore").arg(file).stderr(Stdio::piped()).output().unwrap());
     }
 
     fn launch(&mut self) {
@@ -187,149 +161,122 @@ impl Drop for StandaloneNode {
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_cluster_is_restored_on_another_number_of_nodes_and_another_storage_and_back() {
-    engine::on_each_kiwi(restore_on_and_back);
-}
+    engine::on_each_kiwi(|engine| {
+        let files = tempfile::tempdir().unwrap();
+        let (first, second) = (files.path().join("first"), files.path().join("second"));
+        // One embedded node.
+        let source = Cluster::start(&[Engine::Embedded]);
+        fill(&mut source.connect(0));
+        let told = source.backup(0, &first);
+        let old_id = source.status(0).unwrap().cluster_id;
+        let (_, content) = source.digest(0);
+        assert_eq!(told["digest"].as_str(), Some(&*content));
+        drop(source);
 
-fn restore_on_and_back(engine: Engine) {
-    let files = tempfile::tempdir().unwrap();
-    let (first, second) = (files.path().join("first"), files.path().join("second"));
-    // One embedded node.
-    let source = Cluster::start(&[Engine::Embedded]);
-    fill(&mut source.connect(0));
-    let told = backup(&source, 0, &first);
-    let old_id = source.status(0).unwrap().cluster_id;
-    let (_, content) = digest(&source, 0);
-    assert_eq!(told["digest"].as_str(), Some(&*content));
-    drop(source);
-
-    // Three nodes on a Kiwi each.
-    let mut cluster = Cluster::prepare(&[engine; 3], &ALL_ON_KIWI);
-    restore_all(&mut cluster, &first);
-    let ids: Vec<String> = (0..3).map(|index| cluster.status(index).unwrap().cluster_id).collect();
-    assert!(ids.iter().all(|id| *id == ids[0] && *id != old_id), "{ids:?}, was {old_id}");
-    for index in 0..3 {
-        assert_eq!(digest(&cluster, index).1, content);
-        check_filled(&mut cluster.connect(index));
-    }
-    let () = redis::cmd("SET").arg("after").arg("1").query(&mut cluster.connect(2)).unwrap();
-    cluster.assert_equal_digests();
-    for kiwi in cluster.nodes.iter().filter_map(|node| node.kiwi.as_ref()) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while redis::cmd("STRLEN").arg("big").query::<u64>(&mut kiwi.connect()).unwrap() != 256 * 12_000 {
-            assert!(Instant::now() < deadline, "the values are not on Kiwi");
-            sleep(Duration::from_millis(50));
+        // Three nodes on a Kiwi each.
+        let mut cluster = Cluster::prepare(&[engine; 3], &ALL_ON_KIWI);
+        restore_all(&mut cluster, &first);
+        let ids: Vec<String> = (0..3).map(|index| cluster.status(index).unwrap().cluster_id).collect();
+        assert!(ids.iter().all(|id| *id == ids[0] && *id != old_id), "{ids:?}, was {old_id}");
+        for index in 0..3 {
+            assert_eq!(cluster.digest(index).1, content);
+            check_filled(&mut cluster.connect(index));
         }
-    }
-    // A restored member keeps its data across a kill.
-    let follower = (cluster.leader() + 1) % 3;
-    cluster.kill(follower);
-    cluster.launch(follower);
-    cluster.leader();
-    let told = backup(&cluster, follower, &second);
-    assert_eq!(told["cluster_id"].as_str(), Some(&*ids[0]));
-    let (_, content) = digest(&cluster, follower);
-    assert_eq!(told["digest"].as_str(), Some(&*content));
-    drop(cluster);
+        cluster.run(2, "SET after 1");
+        cluster.assert_equal_digests();
+        for kiwi in cluster.nodes.iter().filter_map(|node| node.kiwi.as_ref()) {
+            let length = || ask::ask::<u64>(&mut kiwi.connect(), "STRLEN big").unwrap();
+            ask::wait_for("the values on Kiwi", || length() == 256 * 12_000);
+        }
+        // A restored member keeps its data across a kill.
+        let follower = (cluster.leader() + 1) % 3;
+        cluster.crash_and_restart(follower);
+        cluster.leader();
+        let told = cluster.backup(follower, &second);
+        assert_eq!(told["cluster_id"].as_str(), Some(&*ids[0]));
+        let (_, content) = cluster.digest(follower);
+        assert_eq!(told["digest"].as_str(), Some(&*content));
+        drop(cluster);
 
-    // Back to the embedded engine.
-    let mut back = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    restore_all(&mut back, &second);
-    assert_eq!(digest(&back, 0).1, content);
-    check_filled(&mut back.connect(1));
-    let after: String = redis::cmd("GET").arg("after").query(&mut back.connect(1)).unwrap();
-    assert_eq!(after, "1");
-    back.assert_equal_digests();
-    // A member that has lost its data cannot rejoin by restoring the original backup again.
-    let victim = (back.leader() + 1) % 3;
-    back.kill(victim);
-    fs::remove_dir_all(back.nodes[victim].dir.join("data")).unwrap();
-    assert!(restore(&back, victim, &second).status.success());
-    let served = back.command(victim).output().unwrap();
-    assert!(
-        !served.status.success() && stderr_of(&served).contains("its data is lost"),
-        "{}",
-        stderr_of(&served)
-    );
+        // Back to the embedded engine.
+        let mut back = Cluster::prepare(&[Engine::Embedded; 3], &[]);
+        restore_all(&mut back, &second);
+        assert_eq!(back.digest(0).1, content);
+        check_filled(&mut back.connect(1));
+        let after: String = redis::cmd("GET").arg("after").query(&mut back.connect(1)).unwrap();
+        assert_eq!(after, "1");
+        back.assert_equal_digests();
+        // A member that has lost its data cannot rejoin by restoring the original backup again.
+        let victim = (back.leader() + 1) % 3;
+        back.kill(victim);
+        fs::remove_dir_all(back.data_dir(victim)).unwrap();
+        assert!(restore(&back, victim, &second).status.success());
+        let served = back.command(victim).output().unwrap();
+        assert!(!served.status.success() && stderr(&served).contains("its data is lost"), "{served:?}");
+    });
 }
 
 #[test]
 fn a_restore_rejects_existing_data_and_restarts_after_an_interruption() {
     let source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
-    let file = source.dir().join("backup");
-    backup(&source, 0, &file);
-    let old_id = source.status(0).unwrap().cluster_id;
-    drop_cluster_but_keep(source, &file, |file| {
-        let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
-        let data = cluster.nodes[0].dir.join("data");
-        // Reusing the source cluster's id is rejected.
-        let node = &mut cluster.nodes[0];
-        node.settings.push(("cluster.id".to_owned(), old_id.clone()));
-        let same = restore(&cluster, 0, file);
-        assert_eq!(same.status.code(), Some(64), "{}", stderr_of(&same));
-        assert!(stderr_of(&same).contains("the id of the cluster that the backup comes from"));
-        cluster.nodes[0].settings.clear();
-        // A directory with an unrelated file is rejected.
-        fs::create_dir_all(&data).unwrap();
-        fs::write(data.join("photo"), "x").unwrap();
-        let used = restore(&cluster, 0, file);
-        assert!(!used.status.success() && stderr_of(&used).contains("is not empty"), "{}", stderr_of(&used));
-        fs::remove_file(data.join("photo")).unwrap();
-        // Simulate a crash in the middle of a restore.
-        assert!(restore(&cluster, 0, file).status.success());
-        fs::remove_file(data.join("identity")).unwrap();
-        fs::write(data.join("restoring"), "").unwrap();
-        let served = cluster.command(0).stdin(Stdio::null()).output().unwrap();
-        assert!(!served.status.success());
-        assert!(stderr_of(&served).contains("is half restored from a backup"), "{}", stderr_of(&served));
-        restore_all(&mut cluster, file);
-        check_filled(&mut cluster.connect(0));
-        // The directory now holds a live cluster's data.
-        let again = restore(&cluster, 0, file);
-        assert!(!again.status.success() && stderr_of(&again).contains("is not empty"));
-    });
-}
-
-/// Copies `file`, drops the cluster, and passes the copy to `then`. Only one cluster may exist at a time.
-fn drop_cluster_but_keep(cluster: Cluster, file: &Path, then: impl FnOnce(&Path)) {
     let kept = tempfile::tempdir().unwrap();
-    let copy = kept.path().join("backup");
-    fs::copy(file, &copy).unwrap();
-    drop(cluster);
-    then(&copy);
+    let file = &kept.path().join("backup");
+    source.backup(0, file);
+    let old_id = source.status(0).unwrap().cluster_id;
+    drop(source);
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
+    let data = cluster.data_dir(0);
+    // Reusing the source cluster's id is rejected.
+    let node = &mut cluster.nodes[0];
+    node.settings.push(("cluster.id".to_owned(), old_id.clone()));
+    let same = restore(&cluster, 0, file);
+    assert_exits(&same, 64, "the id of the cluster that the backup comes from");
+    cluster.nodes[0].settings.clear();
+    // A directory with an unrelated file is rejected.
+    fs::create_dir_all(&data).unwrap();
+    fs::write(data.join("photo"), "x").unwrap();
+    let used = restore(&cluster, 0, file);
+    assert!(!used.status.success() && stderr(&used).contains("is not empty"), "{used:?}");
+    fs::remove_file(data.join("photo")).unwrap();
+    // Simulate a crash in the middle of a restore.
+    assert!(restore(&cluster, 0, file).status.success());
+    fs::remove_file(data.join("identity")).unwrap();
+    fs::write(data.join("restoring"), "").unwrap();
+    let served = cluster.command(0).stdin(Stdio::null()).output().unwrap();
+    assert!(!served.status.success());
+    assert!(stderr(&served).contains("is half restored from a backup"), "{}", stderr(&served));
+    restore_all(&mut cluster, file);
+    check_filled(&mut cluster.connect(0));
+    // The directory now holds a live cluster's data.
+    let again = restore(&cluster, 0, file);
+    assert!(!again.status.success() && stderr(&again).contains("is not empty"));
 }
 
 #[test]
 #[ignore = "make test-all: slow"]
 fn replicas_are_compared_at_an_index_during_writes() {
-    engine::on_each(compare_under_load);
-}
-
-fn compare_under_load(engine: Engine) {
-    // Each digest waits for 200 more entries, which can take a busy machine longer than the default timeout.
-    let settings = [&ALL_ON_KIWI[..], &[("raft.request_timeout", "25s")]].concat();
-    let cluster = Cluster::start_with(&[engine; 3], &settings);
-    let writers = Writers::start(12, cluster.ports());
-    writers.wait_for(200);
-    for _ in 0..5 {
-        let at = cluster.status(0).unwrap().applied + 200;
-        let digests: Vec<(u64, String)> = std::thread::scope(|scope| {
-            let asked: Vec<_> = (0..3)
-                .map(|index| {
-                    scope.spawn({
-                        let cluster = &cluster;
-                        move || digest_at(cluster, index, at).unwrap()
-                    })
-                })
-                .collect();
-            asked.into_iter().map(|asked| asked.join().unwrap()).collect()
-        });
-        assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
-        assert_eq!(digests[0].0, at);
-    }
-    let error = digest_at(&cluster, 0, 1).unwrap_err().to_string();
-    assert!(error.contains("request a later index"), "{error}");
-    writers.finish().check(&mut cluster.connect(0));
+    engine::on_each(|engine| {
+        // Each digest waits for 200 more entries, which can take a busy machine longer than the default timeout.
+        let settings = [&ALL_ON_KIWI[..], &[("raft.request_timeout", "25s")]].concat();
+        let cluster = Cluster::start_with(&[engine; 3], &settings);
+        let writers = Writers::start(12, cluster.ports());
+        writers.wait_for(200);
+        for _ in 0..5 {
+            let at = cluster.status(0).unwrap().applied + 200;
+            let digests: Vec<(u64, String)> = std::thread::scope(|scope| {
+                let cluster = &cluster;
+                let asked =
+                    [0, 1, 2].map(|index| scope.spawn(move || digest_at(cluster, index, at).unwrap()));
+                asked.into_iter().map(|asked| asked.join().unwrap()).collect()
+            });
+            assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
+            assert_eq!(digests[0].0, at);
+        }
+        let error = digest_at(&cluster, 0, 1).unwrap_err().to_string();
+        assert!(error.contains("request a later index"), "{error}");
+        writers.finish().check(&mut cluster.connect(0));
+    });
 }
 
 #[test]

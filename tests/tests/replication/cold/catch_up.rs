@@ -10,7 +10,7 @@ use tests::harness::ground::Disk;
 use tests::link::Link;
 
 use super::fill;
-use crate::partial_faults::{data_dir, wait_for_no_alarm};
+use crate::partial_faults::wait_for_no_alarm;
 
 const VALUE_BYTES: usize = 32 << 10;
 const KEYS_PER_MIB: usize = 32;
@@ -40,9 +40,7 @@ fn snapshots_received(cluster: &Cluster, node: usize) -> usize {
 #[ignore = "make test-all: slow"]
 fn the_log_is_kept_for_an_absent_member_until_it_exceeds_the_data() {
     let engines = Vec::from_iter(engine::all().into_iter().take(2).cycle().take(3));
-    let mut cluster = Cluster::prepare(&engines, &[("raft.snapshot_log_bytes", "1MiB")]).with_http();
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    let mut cluster = Cluster::prepare(&engines, &[("raft.snapshot_log_bytes", "1MiB")]).with_http().formed();
     let away = cluster.leader();
     let others = [1, 2].map(|step| (away + step) % 3);
     fill(&mut cluster.connect(away), 0..24 * KEYS_PER_MIB, VALUE_BYTES);
@@ -108,16 +106,14 @@ fn writes_that_outrun_the_retained_log_do_not_repeat_a_snapshot() {
     cluster.assert_equal_digests();
     assert_eq!(snapshots_received(&cluster, away), 1);
     wait_for("the end of the alarm", || progress().is_none());
-    wait_for("the purge", || {
-        cluster.status(leader).is_some_and(|status| status.purged + 2 >= status.snapshot)
-    });
+    cluster.wait_for_status(leader, "the purge", |status| status.purged + 2 >= status.snapshot);
 }
 
 #[test]
 #[ignore = "make test-all: needs root"]
 fn writers_are_slowed_before_the_log_of_a_transfer_fills_the_disk() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &SHORT_LOG);
-    let _disks = [0, 1, 2].map(|node| Disk::mount(&data_dir(&cluster, node), "320m").unwrap());
+    let _disks = [0, 1, 2].map(|node| Disk::mount(&cluster.data_dir(node), "320m").unwrap());
     cluster
         .nodes
         .iter_mut()

@@ -1,30 +1,24 @@
 //! Incremental snapshots of a Kiwi: checkpoints of the index, with its archive of values.
 
 use std::fs::{self, File};
-use std::process::Command;
 
 use adapter::snapshot::{Origin, survey};
 use nix::sys::signal::Signal;
 use rand::Rng;
 use tests::ask::{ask, wait_for, words};
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::contents;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::process::file_bytes;
 
 use super::fill;
-use crate::partial_faults::data_dir;
 
 fn start(engines: &[Engine]) -> Cluster {
     Cluster::start_shipped(engines, &[ALL_ON_KIWI[0], ALL_ON_KIWI[1], ("raft.keep_entries", "2")])
 }
 
-fn run(cluster: &Cluster, node: usize, line: &str) {
-    ask::<()>(&mut cluster.connect(node), line).unwrap();
-}
-
 fn make_incremental(cluster: &Cluster, node: usize) {
-    run(cluster, node, "CONFIG SET raft.incremental_snapshot_bytes 0");
+    cluster.run(node, "CONFIG SET raft.incremental_snapshot_bytes 0");
     wait_for("the archive", || cluster.backend(node, "snapshots") == "incremental");
 }
 
@@ -32,12 +26,12 @@ fn make_incremental(cluster: &Cluster, node: usize) {
 fn assert_snapshot_is_complete(cluster: &Cluster) {
     cluster.settle();
     wait_for("a snapshot of the last entry", || {
-        run(cluster, 0, "SAVE");
+        cluster.run(0, "SAVE");
         let (index, expected): (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
         // The node may replace its checkpoint.
         cluster.signal(0, Signal::SIGSTOP);
         let paths =
-            fs::read_dir(data_dir(cluster, 0).join("snapshots")).unwrap().map(|entry| entry.unwrap().path());
+            fs::read_dir(cluster.data_dir(0).join("snapshots")).unwrap().map(|entry| entry.unwrap().path());
         let checkpoints = paths.filter(|path| path.extension().is_some_and(|found| found == "checkpoint"));
         let found = checkpoints
             .map(|path| adapter::open_checkpoint(&path).unwrap())
@@ -103,7 +97,7 @@ fn a_snapshot_has_every_value_through_changes_crashes_and_pruning() {
         wait_for("the size of the archive", || archive_bytes() > 32e6);
         redis::cmd("DEL").arg(Vec::from_iter(ballast)).exec(&mut cluster.connect(0)).unwrap();
         wait_for("the pruning", || {
-            run(&cluster, 0, "RAFT.NODE COMPACT");
+            cluster.run(0, "RAFT.NODE COMPACT");
             archive_bytes() < 4e6
         });
         assert_snapshot_is_complete(&cluster);
@@ -119,12 +113,12 @@ fn a_snapshot_costs_what_has_changed_and_needs_no_kiwi() {
         fill(&mut cluster.connect(0), 0..30_000, 1000);
         cluster.settle();
         let mut costs = [500, 1500, 2500].map(|first| {
-            run(&cluster, 0, "RAFT.NODE COMPACT");
-            run(&cluster, 0, "SAVE");
+            cluster.run(0, "RAFT.NODE COMPACT");
+            cluster.run(0, "SAVE");
             fill(&mut cluster.connect(0), first..first + 300, 1000);
             cluster.settle();
             let before = file_bytes(cluster.pid(0));
-            run(&cluster, 0, "SAVE");
+            cluster.run(0, "SAVE");
             let after = file_bytes(cluster.pid(0));
             (after[0] - before[0]).max(after[1] - before[1])
         });
@@ -132,13 +126,12 @@ fn a_snapshot_costs_what_has_changed_and_needs_no_kiwi() {
         costs.sort_unstable();
         assert!(costs[1] < 30_000_000 / 20, "{costs:?}");
 
-        run(&cluster, 0, "SET last write");
+        cluster.run(0, "SET last write");
         let expected: (u64, String) = ask(&mut cluster.connect(0), "RAFT.DIGEST").unwrap();
         cluster.kiwi_mut(0).kill();
-        run(&cluster, 0, "SAVE");
-        let (from, file) = (format!("127.0.0.1:{}", cluster.nodes[0].port), cluster.dir().join("backup"));
-        let backup = Command::new(binary()).args(["backup", "--from", &from]).arg(&file).output().unwrap();
-        assert!(backup.status.success(), "{backup:?}");
+        cluster.run(0, "SAVE");
+        let file = cluster.dir().join("backup");
+        cluster.backup(0, &file);
         assert_eq!(survey(File::open(file).unwrap()).unwrap().trailer.digest.to_string(), expected.1);
     });
 }
@@ -152,10 +145,10 @@ fn the_loss_of_all_kiwis_at_once_loses_nothing() {
         churn(&cluster, &mut rng);
         cluster.settle();
         let written = cluster.status(0).unwrap().applied;
-        (0..3).for_each(|_| run(&cluster, 0, "INCR counter"));
+        (0..3).for_each(|_| cluster.run(0, "INCR counter"));
         cluster.settle();
         for node in 0..3 {
-            run(&cluster, node, "SAVE");
+            cluster.run(node, "SAVE");
             wait_for("the purge", || cluster.status(node).unwrap().purged >= written);
         }
         churn(&cluster, &mut rng);
@@ -167,7 +160,7 @@ fn the_loss_of_all_kiwis_at_once_loses_nothing() {
             fs::remove_dir_all(cluster.kiwi(node).data_dir()).unwrap();
         }
         cluster.launch_all();
-        (0..3).for_each(|node| wait_for("the rebuild", || cluster.log(node).contains("has been rebuilt")));
+        (0..3).for_each(|node| cluster.wait_for_log(node, "has been rebuilt"));
         cluster.settle();
         cluster.leader();
         assert_eq!(expected.differences(&contents::of(cluster.nodes[0].port)), "");

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use redis::Commands;
-use tests::ask::{ask, wait_for};
+use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::{self, Engine};
-use tests::raw::Client;
 
 use super::fill;
 use crate::partial_faults::{wait_for_alarm, wait_for_no_alarm};
@@ -25,12 +24,11 @@ fn start(engines: &[Engine]) -> (Cluster, Vec<Disk>) {
     let settings = [("raft.compare_interval", "0s"), ("storage.keep_values", "1KiB"), ("node.threads", "2")];
     let mut cluster = Cluster::prepare(engines, &settings).with_http();
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     fill(&mut cluster.connect(0), 0..KEYS, VALUE_BYTES);
     cluster.settle();
     for node in 0..engines.len() {
-        let () = ask(&mut cluster.connect(node), "RAFT.NODE COMPACT").unwrap();
+        cluster.run(node, "RAFT.NODE COMPACT");
     }
     (0..engines.len()).for_each(|node| cluster.stop(node));
     cluster.launch_all();
@@ -74,7 +72,7 @@ fn the_reads_of_one_client_overlap() {
 fn readers_that_wait_for_the_disk_hold_up_no_other_client() {
     on_each_engine(|engine| {
         let (cluster, disks) = start(&[engine]);
-        let connect = || Client::connect(cluster.nodes[0].port);
+        let connect = || cluster.client(0);
         let mut hot = connect();
         disks[0].set_read_latency(LATENCY);
         (0..20).for_each(|key| assert_eq!(hot.ask(&format!("STRLEN {key}")), ":1000"));
@@ -153,9 +151,8 @@ fn assert_lag_is_no_stall(is_paused: bool) {
 fn an_engine_that_stops_writes_raises_an_alarm() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[("node.cache_memory", "32MiB")]).with_http();
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
-    let mut writer = Client::connect(cluster.nodes[0].port);
+    cluster.form();
+    let mut writer = cluster.client(0);
     disks[0].inject(DiskFault::Stalled, "/data/data/");
     (0..64).for_each(|key| writer.say(&format!("EVAL redis.call('SET',{key},string.rep('x',1e6)) 0")));
     wait_for_alarm(&cluster, 0, 0, "compaction-stall");

@@ -11,7 +11,6 @@ use tests::disk_use::size_of_all;
 use tests::engine::Engine;
 
 use super::fill;
-use crate::partial_faults::data_dir;
 
 const ARRIVED: u64 = 4 << 20;
 
@@ -23,7 +22,6 @@ fn interrupted() -> (Cluster, usize, usize, PathBuf) {
         ("raft.keep_entries", "2"),
     ];
     let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let away = (leader + 1) % 3;
     cluster.kill(away);
@@ -34,7 +32,7 @@ fn interrupted() -> (Cluster, usize, usize, PathBuf) {
     // The delay applies per 64 KiB, so the snapshot would take eight seconds.
     cluster.link(away).delay(Duration::from_millis(20));
     cluster.launch(away);
-    let incoming = data_dir(&cluster, away).join("snapshots/incoming-files");
+    let incoming = cluster.data_dir(away).join("snapshots/incoming-files");
     wait_for("some files", || size_of_all(&incoming) > ARRIVED + (1 << 20));
     cluster.kill(away);
     cluster.link(away).delay(Duration::ZERO);
@@ -46,11 +44,11 @@ fn interrupted() -> (Cluster, usize, usize, PathBuf) {
 fn a_transfer_resumes_after_a_restart_and_with_a_newer_checkpoint() {
     let (mut cluster, leader, away, incoming) = interrupted();
     for line in ["RPUSH list a b", "SAVE"] {
-        ask::<()>(&mut cluster.connect(leader), line).unwrap();
+        cluster.run(leader, line);
     }
     cluster.launch(away);
     cluster.assert_equal_digests();
-    wait_for("the installation", || cluster.log(away).contains("snapshot_installed"));
+    cluster.wait_for_log(away, "snapshot_installed");
     let log = cluster.log(away);
     let resumed = log.lines().rfind(|line| line.contains("resuming a snapshot transfer")).unwrap();
     assert!(resumed.rsplit_once("from=").unwrap().1.parse::<u64>().unwrap() > ARRIVED, "{resumed}");
@@ -72,7 +70,7 @@ fn corrupt_files_are_not_installed_and_the_stream_follows() {
         .unwrap();
     cluster.launch(away);
     cluster.assert_equal_digests();
-    wait_for("the installation", || cluster.log(away).contains("snapshot_installed"));
+    cluster.wait_for_log(away, "snapshot_installed");
     let log = cluster.log(away);
     assert!(
         log.lines().any(|line| line.contains("could not be installed") && line.contains("checksum")),

@@ -1,10 +1,9 @@
 //! The disk space of deleted data is returned.
 
-use std::process::Command;
-
 use redis::Commands;
-use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, binary};
+use tests::ask::wait_for;
+use tests::cli::succeeded;
+use tests::cluster::Cluster;
 use tests::disk_use::size_of_all;
 use tests::engine::Engine;
 
@@ -14,7 +13,7 @@ const VALUE_BYTES: usize = 64 << 10;
 
 /// The MiB of the storage and the snapshots.
 fn stored_mib(cluster: &Cluster) -> u64 {
-    let dir = cluster.nodes[0].dir.join("data");
+    let dir = cluster.data_dir(0);
     size_of_all(&dir).saturating_sub(size_of_all(&dir.join("log"))) >> 20
 }
 
@@ -24,7 +23,7 @@ fn filled(mib: usize, timer_divisor: u32) -> (Cluster, Vec<usize>) {
     cluster.launch_all();
     let keys = (mib << 20) / VALUE_BYTES;
     fill(&mut cluster.connect(0), 0..keys, VALUE_BYTES);
-    let () = ask(&mut cluster.connect(0), "SAVE").unwrap();
+    cluster.run(0, "SAVE");
     assert!(stored_mib(&cluster) >= mib as u64);
     (cluster, (1..keys).collect())
 }
@@ -46,9 +45,7 @@ fn deleted_and_expired_data_is_freed_unasked() {
 fn a_small_deletion_is_freed_on_request() {
     let (cluster, keys) = filled(32, 1);
     let () = cluster.connect(0).del(keys).unwrap();
-    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
-    let output = Command::new(binary()).args(["ctl", "compact", "--addr", &address]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    succeeded(tests::cli::run(&["ctl", "compact", "--addr", &cluster.address(0)]));
     wait_for("the space", || stored_mib(&cluster) < 10);
     assert_eq!(cluster.connect(0).strlen(0), Ok(VALUE_BYTES));
 }

@@ -196,7 +196,7 @@ fn writers_and_readers_of_all_nodes_are_served_soon_after_the_leaders_machine_is
 #[test]
 #[ignore = "make stress: takes minutes"]
 fn ninety_nine_of_a_hundred_clients_are_served_within_one_and_a_half_seconds_of_a_hang() {
-    let hangs = std::env::var("HANGS").map_or(50, |text| text.parse().expect("HANGS is a number"));
+    let hangs = tests::env::number("HANGS", 50);
     let prove = |cluster: &Cluster, fault: Fault<'_>, name: &str| {
         for (clients, what) in CLIENTS {
             let waits = (0..hangs).flat_map(|_| hang(cluster, fault, clients)).collect();

@@ -14,14 +14,8 @@ use tests::netns::Network;
 
 /// Three nodes, each in a network namespace of its own.
 fn in_namespaces(settings: &[(&str, &str)]) -> (Cluster, Network) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], settings);
     let network = Network::require(3);
-    for (index, node) in cluster.nodes.iter_mut().enumerate() {
-        node.host = network.host(index);
-        node.namespace = Some(network.name(index));
-    }
-    cluster.launch_all();
-    (cluster, network)
+    (Cluster::prepare(&[Engine::Embedded; 3], settings).in_network(&network).formed(), network)
 }
 
 /// The outcome of a write: applied, rejected or unknown.

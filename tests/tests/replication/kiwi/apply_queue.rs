@@ -1,7 +1,7 @@
 //! A long unapplied log is not loaded into memory. Stopping a node's Kiwi is the way to build one.
 
 use redis::Commands;
-use tests::ask::{ask, wait_for};
+use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::process::memory;
@@ -15,7 +15,7 @@ fn an_elected_node_does_not_load_its_unapplied_log_at_once() {
     engine::on_each_kiwi(|engine| {
         let settings = [&ALL_ON_KIWI[..], &[("raft.entry_cache_bytes", "4MiB")]].concat();
         let mut cluster = Cluster::start_with(&[engine, Engine::Embedded, Engine::Embedded], &settings);
-        let () = ask(&mut cluster.connect(0), "SET count 0").unwrap();
+        cluster.run(0, "SET count 0");
         cluster.settle();
         let leader = cluster.leader_other_than(0);
         cluster.kiwi_mut(0).kill();

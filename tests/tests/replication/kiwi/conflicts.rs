@@ -81,7 +81,7 @@ fn flushes_that_keep_failing_fail_readiness_and_raise_an_alarm() {
     let is_alarmed = |cluster: &Cluster| {
         cluster.status(0).unwrap().alarms.iter().any(|alarm| alarm.name == "storage-down")
     };
-    let () = ask(&mut cluster.connect(0), "SADD set member").unwrap();
+    cluster.run(0, "SADD set member");
     wait_for("the state", || cluster.backend(0, "state") == "failing");
     wait_for("the alarm and the reason", || {
         let ready = http::get(cluster.http(0), "/readyz");

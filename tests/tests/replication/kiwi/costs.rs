@@ -7,7 +7,6 @@ use redis::{Connection, cmd};
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI};
-use tests::raw::Client;
 
 fn on_each(test: impl Fn(&Cluster, &mut Connection)) {
     engine::on_each_kiwi(|engine| {
@@ -105,7 +104,7 @@ fn other_writes_continue_while_a_large_key_is_fetched_to_be_moved() {
     engine::on_each_kiwi(|engine| {
         let settings = [&ALL_ON_KIWI[..], &[("storage.timeout", "60s")]].concat();
         let cluster = Cluster::start_with(&[engine], &settings);
-        let (mut mover, mut client) = (Client::connect(cluster.nodes[0].port), cluster.connect(0));
+        let (mut mover, mut client) = (cluster.client(0), cluster.connect(0));
         let pairs: Vec<(i32, i32)> = (0..3000).map(|number| (number, number)).collect();
         for (command, reply) in [("RENAME from to", "+OK"), ("COPY from to", ":1")] {
             ask::<()>(&mut client, "DEL from to").unwrap();

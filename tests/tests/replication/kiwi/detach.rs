@@ -2,19 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use nix::sys::signal::Signal;
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::process;
 
 fn detach(port: u16) -> Output {
-    Command::new(binary())
-        .args(["ctl", "detach", "--json", "--addr", &format!("127.0.0.1:{port}")])
-        .output()
-        .unwrap()
+    tests::cli::run(&["ctl", "detach", "--json", "--addr", &format!("127.0.0.1:{port}")])
 }
 
 fn error_of(output: &Output) -> String {
@@ -70,9 +67,7 @@ fn a_detached_kiwi_has_plain_names_and_expiry_times_and_the_rest_is_exported() {
         assert!((1900..=2000).contains(&ask::<i64>(&mut kiwi, "TTL list").unwrap()));
         assert_eq!(ask::<i64>(&mut kiwi, "TTL set").unwrap(), -1);
 
-        let mut other = Cluster::prepare_beside_others(&[Engine::Embedded], &[]);
-        other.launch_all();
-        other.wait_for_newest_version();
+        let other = Cluster::prepare_beside_others(&[Engine::Embedded], &[]).formed();
         let mut pipe = std::net::TcpStream::connect(("127.0.0.1", other.nodes[0].port)).unwrap();
         pipe.write_all(&std::fs::read(summary["export_path"].as_str().unwrap()).unwrap()).unwrap();
         pipe.write_all(b"SELECT 0\r\nSET loaded yes\r\n").unwrap();
@@ -88,8 +83,7 @@ fn a_detached_kiwi_has_plain_names_and_expiry_times_and_the_rest_is_exported() {
 
         // The node never claims that Kiwi again, not even an empty one.
         let () = ask(&mut kiwi, "FLUSHALL").unwrap();
-        cluster.kill(0);
-        cluster.launch(0);
+        cluster.crash_and_restart(0);
         cluster.wait_for_storage(0, "it was detached");
         assert_eq!(ask::<Vec<String>>(&mut kiwi, "KEYS *").unwrap(), [""; 0]);
     });
@@ -155,7 +149,7 @@ fn a_write_during_the_verification_fails_the_detach() {
         assert!(!detaching.is_finished());
     }
     cluster.kiwi(0).signal(Signal::SIGSTOP);
-    let () = ask(&mut cluster.connect(0), "SET late v").unwrap();
+    cluster.run(0, "SET late v");
     cluster.kiwi(0).signal(Signal::SIGCONT);
     assert!(error_of(&detaching.join().unwrap()).contains("stop all writers"));
     cluster.settle();
@@ -167,9 +161,7 @@ fn after_a_crash_while_detaching_the_node_rebuilds_its_kiwi() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = start(engine, &["SET k v EX 1000"]);
         cluster.stop(0);
-        cluster.nodes[0].stop_at = Some("detach-expiring".to_owned());
-        cluster.launch(0);
-        cluster.nodes[0].stop_at = None;
+        cluster.launch_with_failpoint(0, "detach-expiring");
         cluster.leader();
         cluster.settle();
         let port = cluster.nodes[0].port;
@@ -178,7 +170,7 @@ fn after_a_crash_while_detaching_the_node_rebuilds_its_kiwi() {
         cluster.kill(0);
         error_of(&detaching.join().unwrap());
         cluster.launch(0);
-        wait_for("a rebuild", || cluster.log(0).contains("the storage has been rebuilt"));
+        cluster.wait_for_log(0, "the storage has been rebuilt");
         cluster.settle();
         let mut kiwi = cluster.kiwi(0).connect();
         assert_eq!(ask::<i64>(&mut kiwi, "TTL k").unwrap(), -1);

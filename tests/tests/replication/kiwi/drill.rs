@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use redis::{Connection, Value, cmd};
-use tests::ask::{ask, wait_for};
+use tests::ask::{ask, wait_for, wait_within};
 use tests::cluster::Cluster;
 use tests::engine;
 
@@ -122,7 +122,7 @@ fn megabytes(directory: &Path) -> u64 {
 #[test]
 #[ignore = "make test-all: slow"]
 fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
-    let size: u64 = std::env::var("DRILL_MB").map_or(4, |text| text.parse().unwrap());
+    let size: u64 = tests::env::number("DRILL_MB", 4);
     let parts = size * 1_000_000 / PART_BYTES;
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
@@ -179,11 +179,8 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
 
         timed("snapshot", || {
             let index: u64 = ask(&mut cluster.connect(1), "RAFT.SNAPSHOT CREATE").unwrap();
-            let deadline = Instant::now() + Duration::from_secs(30 + size);
-            while cluster.status(1).is_none_or(|status| status.snapshot < index) {
-                assert!(Instant::now() < deadline, "no snapshot");
-                sleep(Duration::from_millis(100));
-            }
+            let is_taken = || cluster.status(1).is_some_and(|status| status.snapshot >= index);
+            wait_within(Duration::from_secs(30 + size), "the snapshot", is_taken);
         });
         for node in 0..3 {
             println!("MB of a running Kiwi: {}", megabytes(&cluster.kiwi(node).data_dir()));
@@ -198,7 +195,7 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             cluster.kiwi_mut(1).kill();
             std::fs::remove_dir_all(cluster.kiwi(1).data_dir()).unwrap();
             cluster.kiwi_mut(1).launch();
-            wait_for("the loss to be noticed", || cluster.log(1).contains("the storage has lost data"));
+            cluster.wait_for_log(1, "the storage has lost data");
             wait_until_flushed(&cluster, 1);
         });
         restart_kiwi(&mut cluster, 1);

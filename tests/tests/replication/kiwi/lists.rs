@@ -32,8 +32,7 @@ fn a_spliced_list_is_read_from_kiwi_and_written_anew() {
             }
             edits.exec(&mut cluster.connect(0)).unwrap();
             if round == 1 {
-                cluster.kill(0);
-                cluster.launch(0);
+                cluster.crash_and_restart(0);
                 cluster.leader();
             }
             assert_eq!(ask(&mut cluster.connect(0), "LRANGE jobs 0 -1").as_ref(), Ok(&model));

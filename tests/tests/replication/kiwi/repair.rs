@@ -5,7 +5,7 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 
-use crate::partial_faults::{data_dir, wait_until_replaced};
+use crate::partial_faults::wait_until_replaced;
 
 /// A write through the cluster, a change on one Kiwi, and a read that Kiwi also supports.
 const CASES: [[&str; 3]; 8] = [
@@ -55,7 +55,7 @@ fn a_read_of_a_changed_key_succeeds_and_repairs_it() {
 fn the_background_comparison_repairs_changed_keys_unasked() {
     engine::on_each_kiwi(|engine| {
         let cluster = tampered(engine);
-        ask::<()>(&mut cluster.connect(0), "CONFIG SET raft.compare_interval 1s").unwrap();
+        cluster.run(0, "CONFIG SET raft.compare_interval 1s");
         assert_repaired_in_place(&cluster);
     });
 }
@@ -81,8 +81,7 @@ fn a_node_is_rebuilt_if_too_many_keys_are_lost_or_no_peer_has_the_value() {
         let () = kiwi.del(7).unwrap();
         assert_eq!(cluster.connect(cluster.leader()).append(7, 1), Ok(2));
         wait_for("the new value on Kiwi", || kiwi.get(7) == Ok(Some(71)));
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -99,18 +98,17 @@ fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configu
             cluster.settle();
 
             cluster.kill(2);
-            std::fs::remove_dir_all(data_dir(&cluster, 2).join(lost)).unwrap();
+            std::fs::remove_dir_all(cluster.data_dir(2).join(lost)).unwrap();
             let value = format!("without {lost}/");
             let () = cluster.connect(cluster.leader()).set("key", &value).unwrap();
             cluster.launch(2);
             wait_for("the refill", || on_kiwi(&cluster, 2, "key").as_ref() == Some(&value));
         }
         wait_until_replaced(&mut cluster, 2);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
 
-        (0..3).for_each(|index| cluster.kill(index));
-        (0..3).for_each(|index| std::fs::remove_dir_all(data_dir(&cluster, index)).unwrap());
+        cluster.kill_all();
+        (0..3).for_each(|index| std::fs::remove_dir_all(cluster.data_dir(index)).unwrap());
         cluster.nodes[2].id = cluster.nodes[2].configured_id.take().unwrap();
         cluster.launch_all();
         // A sidecar inspects a refused Kiwi at least once a second.

@@ -37,7 +37,6 @@ fn every_command_of_kiwi_replies_like_kiwi_or_like_redis() {
     engine::on_each_kiwi(|engine| {
         let (cluster, kiwi) =
             (Cluster::start_with(&[engine], &ALL_ON_KIWI), Kiwi::start_anywhere(engine, &[]));
-        cluster.wait_for_newest_version();
         for hello in ["HELLO 2", "HELLO 3"] {
             let mut clients = [cluster.nodes[0].port, kiwi.port, redis.port].map(Client::connect);
             clients.iter_mut().for_each(|client| drop(client.ask(hello)));

@@ -115,13 +115,13 @@ fn a_standalone_node_brings_evicted_values_back() {
             |cluster: &Cluster| ask::<(u64, String)>(&mut cluster.connect(0), "RAFT.DIGEST").unwrap().1;
         let expected = digest(&cluster);
         cluster.stop(0);
-        let (data, old) = (cluster.nodes[0].dir.join("data"), cluster.nodes[0].dir.join("old"));
+        let (data, old) = (cluster.data_dir(0), cluster.nodes[0].dir.join("old"));
         std::fs::rename(&data, &old).unwrap();
         std::fs::create_dir(&data).unwrap();
         std::fs::rename(old.join("index"), data.join("index")).unwrap();
         cluster.nodes[0].set("cluster.enabled", "false");
         cluster.launch(0);
-        wait_for("the values are back", || cluster.log(0).contains("the index holds all values"));
+        cluster.wait_for_log(0, "the index holds all values");
         cluster.kill(0);
         cluster.kiwi_mut(0).kill();
         cluster.launch(0);
@@ -182,11 +182,11 @@ fn a_leader_whose_kiwi_hangs_raises_an_alarm_and_transfers_leadership() {
         let settings = [&ALL_ON_KIWI[..], &[("storage.timeout", "10m")]].concat();
         let cluster = Cluster::start_with(&[engine; 3], &settings);
         let leader = cluster.leader();
-        let () = ask(&mut cluster.connect(leader), "RPUSH list a b").unwrap();
+        cluster.run(leader, "RPUSH list a b");
         cluster.settle();
         cluster.kiwi(leader).signal(Signal::SIGSTOP);
         let began = std::time::Instant::now();
-        let mut popping = tests::raw::Client::connect(cluster.nodes[leader].port);
+        let mut popping = cluster.client(leader);
         popping.say("LPOP list");
         let leads = |index: &usize| cluster.status(*index).is_some_and(|status| status.role == Role::Leader);
         let successor = || (0..3).filter(|index| *index != leader).find(leads);
@@ -214,7 +214,7 @@ fn start_with_long_settle_time(engine: Engine) -> Cluster {
     let mut cluster = Cluster::prepare(&[engine], &ALL_ON_KIWI);
     cluster.nodes[0].set("storage.settle_time", "1h");
     cluster.launch_all();
-    let () = ask(&mut cluster.connect(0), "SET k before").unwrap();
+    cluster.run(0, "SET k before");
     cluster.settle();
     cluster
 }
@@ -229,7 +229,7 @@ fn wait_until_idle(cluster: &Cluster) {
 
 fn assert_flushing_resumes(cluster: &Cluster) {
     cluster.leader();
-    let () = ask(&mut cluster.connect(0), "SET k after").unwrap();
+    cluster.run(0, "SET k after");
     cluster.settle();
     assert_eq!(ask::<String>(&mut cluster.kiwi(0).connect(), "GET k").unwrap(), "after");
 }
@@ -239,21 +239,17 @@ fn assert_flushing_resumes(cluster: &Cluster) {
 fn flushing_pauses_after_a_crash_only_if_requests_were_in_flight() {
     let mut cluster = start_with_long_settle_time(Engine::StandIn);
     wait_until_idle(&cluster);
-    cluster.kill(0);
-    cluster.launch(0);
+    cluster.crash_and_restart(0);
     assert_flushing_resumes(&cluster);
 
     cluster.stop(0);
     cluster.kiwi(0).signal(Signal::SIGSTOP);
-    cluster.nodes[0].stop_at = Some("flush-sent".to_owned());
-    cluster.launch(0);
-    cluster.nodes[0].stop_at = None;
+    cluster.launch_with_failpoint(0, "flush-sent");
     cluster.leader();
-    let () = ask(&mut cluster.connect(0), "SET k during").unwrap();
+    cluster.run(0, "SET k during");
     cluster.kiwi(0).signal(Signal::SIGCONT);
     wait_for("a flush is under way", || tests::process::hangs(cluster.pid(0)));
-    cluster.kill(0);
-    cluster.launch(0);
+    cluster.crash_and_restart(0);
     wait_for("the pause is reported", || cluster.backend(0, "state") == "settling");
 }
 
@@ -266,7 +262,7 @@ fn a_failed_check_of_an_idle_kiwi_does_not_pause_flushing() {
     cluster.launch_all();
     wait_until_idle(&cluster);
     cluster.kiwi(0).signal(Signal::SIGUSR2);
-    wait_for("a check has failed", || cluster.log(0).contains("Storage unavailable"));
+    cluster.wait_for_log(0, "Storage unavailable");
     assert_flushing_resumes(&cluster);
 }
 

@@ -4,11 +4,12 @@ use std::process::Stdio;
 use std::thread::sleep;
 use std::time::Duration;
 
-use redis::{RedisResult, Value};
+use redis::Value;
+use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::history::Writers;
 
-use super::{EMBEDDED, Step, ask, ok, raft_address, run, until, voters, wait_for_voters};
+use super::{EMBEDDED, Step, ask, ok, run, voters, wait_for_voters};
 
 #[test]
 #[ignore = "make test-all: load"]
@@ -41,7 +42,6 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_without_an_err
     wait_for_voters(&cluster, 0, &[1]);
     writers.wait_for(50);
     let history = writers.finish();
-    println!("{} acknowledged", history.acknowledged());
     history.check(&mut cluster.connect(0));
     assert_eq!(
         (history.refused(), history.unknown()),
@@ -59,7 +59,7 @@ fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
     writers.wait_for(100);
     // The new node is not running yet, so the change cannot finish before the leader that started it is killed.
     let new = cluster.add(EMBEDDED);
-    let (author, address) = (cluster.leader(), raft_address(&cluster, new));
+    let (author, address) = (cluster.leader(), cluster.nodes[new].raft_address());
     ok(&cluster, (author + 1) % 3, &format!("RAFT.NODE ADD 4 {address} FORCE"));
     let busy = ask(&cluster, (author + 1) % 3, "RAFT.NODE DEMOTE 1").unwrap_err();
     assert_eq!(
@@ -68,7 +68,7 @@ fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
     );
     cluster.kill(author);
     cluster.launch(new);
-    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", raft_address(&cluster, (author + 1) % 3)));
+    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", cluster.nodes[(author + 1) % 3].raft_address()));
     wait_for_voters(&cluster, new, &[1, 2, 3, 4]);
     cluster.launch(author);
     cluster.leader();
@@ -77,18 +77,15 @@ fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
         let leader = cluster.leader();
         let (through, pause) = ((0..2).find(|i| *i != leader).unwrap(), 3 + 12 * round as u64);
         let mut connection = cluster.connect(through);
-        let removal = std::thread::spawn(move || {
-            let answer: RedisResult<Value> =
-                redis::cmd("RAFT.NODE").arg("REMOVE").arg(id).query(&mut connection);
-            answer
-        });
+        let remove = format!("RAFT.NODE REMOVE {id}");
+        let removal = std::thread::spawn(move || tests::ask::ask::<Value>(&mut connection, &remove));
         sleep(Duration::from_millis(pause));
         cluster.kill(leader);
         let answer = removal.join().unwrap();
         println!("round {round}: killed after {pause} ms: {answer:?}");
         cluster.launch(leader);
         // Retrying is safe whatever the first attempt's outcome.
-        until(&cluster, "the removal", || {
+        wait_for("the removal", || {
             matches!(
                 ask(&cluster, through, &format!("RAFT.NODE REMOVE {id}")),
                 Ok(_) | Err(_) if !cluster.members(through).unwrap_or_default().iter().any(|m| m.id == id)
@@ -101,7 +98,6 @@ fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
     }
     writers.wait_for(100);
     let history = writers.finish();
-    println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
     wait_for_voters(&cluster, 0, &[1, 2]);
     history.check(&mut cluster.connect(0));
     cluster.assert_equal_digests();
@@ -118,20 +114,15 @@ fn ids_are_never_reused_even_after_a_restart_of_all_nodes() {
     let used = "ERR node id has already been used in this cluster";
     let add = format!("RAFT.NODE ADD {id} 127.0.0.1:1");
     assert_eq!(ask(&cluster, leader, &add).unwrap_err(), used);
-    let rest: Vec<usize> = (0..3).filter(|index| *index != gone).collect();
-    for index in &rest {
-        cluster.kill(*index);
-    }
-    for index in &rest {
-        cluster.launch(*index);
-    }
+    let rest = cluster.running();
+    cluster.kill_all();
+    rest.into_iter().for_each(|index| cluster.launch(index));
     let leader = cluster.leader();
     assert_eq!(ask(&cluster, leader, &add).unwrap_err(), used);
     // Wiping a removed node does not let it back in.
-    std::fs::remove_dir_all(cluster.nodes[gone].dir.join("data")).unwrap();
+    std::fs::remove_dir_all(cluster.data_dir(gone)).unwrap();
     let output = cluster.command(gone).stdin(Stdio::null()).output().unwrap();
-    let said =
-        String::from_utf8_lossy(&output.stderr).into_owned() + &String::from_utf8_lossy(&output.stdout);
+    let said = tests::cli::text(&output);
     assert!(said.contains("was removed from its cluster"), "{said}");
     // Id 0 allocates an unused id.
     let Value::Array(answer) = ok(&cluster, leader, "RAFT.NODE ADD 0 127.0.0.1:1 FORCE") else {
@@ -157,7 +148,7 @@ fn a_repeated_change_is_not_acknowledged_until_it_is_committed() {
         ask(&cluster, leader, add).unwrap_err();
     }
     followers.into_iter().for_each(|index| cluster.launch(index));
-    until(&cluster, "the change to be acknowledged", || ask(&cluster, leader, add).is_ok());
+    wait_for("the change to be acknowledged", || ask(&cluster, leader, add).is_ok());
 }
 
 #[test]
@@ -183,7 +174,7 @@ fn a_removal_that_would_lose_the_quorum_is_refused_unless_it_is_forced() {
     let last = ask(&cluster, alive, &format!("RAFT.NODE REMOVE {} FORCE", leader + 1)).unwrap_err();
     assert!(last.contains("the last voter"), "{last}");
     // A learner that was demoted stays one until it is promoted.
-    let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(alive)).unwrap();
+    cluster.run(alive, "SET k v");
     ok(&cluster, alive, &format!("RAFT.NODE PROMOTE {}", alive + 1));
     assert_eq!(voters(&cluster, leader).len(), 2);
 }
@@ -194,24 +185,16 @@ fn a_new_node_can_replace_the_leader() {
     let new = cluster.add(EMBEDDED);
     let leader = cluster.leader();
     let through = (leader + 1) % 3;
-    let address = raft_address(&cluster, new);
+    let address = cluster.nodes[new].raft_address();
     // The new node is not running yet.
     let command = format!("RAFT.NODE REPLACE {} 0 {address} FORCE", leader + 1);
     let mut connection = cluster.connect(through);
-    let replacing = std::thread::spawn(move || {
-        let mut words = command.split(' ');
-        let mut call = redis::cmd(words.next().unwrap());
-        words.for_each(|word| {
-            call.arg(word);
-        });
-        let answer: RedisResult<(u64, String)> = call.query(&mut connection);
-        answer
-    });
-    until(&cluster, "the new member", || {
+    let replacing = std::thread::spawn(move || tests::ask::ask::<(u64, String)>(&mut connection, &command));
+    wait_for("the new member", || {
         cluster.members(through).unwrap_or_default().iter().any(|member| member.id == 4)
     });
     cluster.launch(new);
-    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", raft_address(&cluster, through)));
+    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", cluster.nodes[through].raft_address()));
     assert_eq!(replacing.join().unwrap().unwrap().0, 4);
     let left: Vec<u64> = (1..=4).filter(|id| *id != leader as u64 + 1).collect();
     wait_for_voters(&cluster, through, &left);
@@ -225,7 +208,7 @@ fn a_dead_voter_is_removed_automatically_if_configured() {
     let leader = cluster.leader();
     let (dead, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(dead);
-    until(&cluster, "the dead voter's removal", || voters(&cluster, leader).len() == 2);
+    wait_for("the dead voter's removal", || voters(&cluster, leader).len() == 2);
     // Automatic removal stops at the minimum number of voters.
     cluster.kill(other);
     sleep(Duration::from_secs(5));

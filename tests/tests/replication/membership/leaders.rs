@@ -5,10 +5,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use redis::RedisResult;
+use tests::cli::assert_exits;
 use tests::cluster::{Cluster, SECRET, binary};
 use tests::history::Writers;
 
-use super::{EMBEDDED, ask, ok, raft_address, voters, wait_for_voters};
+use super::{EMBEDDED, ask, ok, voters, wait_for_voters};
 
 #[test]
 #[ignore = "make test-all: slow"]
@@ -20,13 +21,12 @@ fn a_node_that_returns_from_a_partition_neither_raises_the_term_nor_deposes_the_
     cluster.link(away).cut();
     // For many election timeouts, the node can send requests but receives none.
     for _ in 0..20 {
-        let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
+        cluster.run(leader, "SET k v");
         sleep(Duration::from_millis(250));
     }
     assert_eq!(cluster.status(away).unwrap().term, term, "{}", cluster.log(away));
     cluster.link(away).mend();
-    let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(away)).unwrap();
-    assert_eq!(value, "v");
+    assert_eq!(cluster.get(away, "k").unwrap(), "v");
     assert_eq!(cluster.leader(), leader);
     for index in 0..3 {
         assert_eq!(cluster.status(index).unwrap().term, term, "node {}\n{}", index + 1, cluster.log(index));
@@ -36,7 +36,7 @@ fn a_node_that_returns_from_a_partition_neither_raises_the_term_nor_deposes_the_
 /// `TRANSFERS` sets the number of transfers: 20 by default, 100 for a measurement.
 #[test]
 fn leadership_is_transferred_to_the_chosen_node_in_milliseconds_and_clients_see_no_error() {
-    let times = std::env::var("TRANSFERS").ok().and_then(|times| times.parse().ok()).unwrap_or(20);
+    let times = tests::env::number("TRANSFERS", 20);
     let cluster = Cluster::start(&[EMBEDDED; 3]);
     let writers = Writers::start(4, cluster.ports());
     writers.wait_for(100);
@@ -69,31 +69,27 @@ fn leadership_is_transferred_to_the_chosen_node_in_milliseconds_and_clients_see_
 #[test]
 fn a_node_that_permanently_lost_its_majority_is_recovered_as_a_new_cluster() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
-    let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(0)).unwrap();
+    cluster.run(0, "SET k v");
     cluster.leader();
     cluster.assert_equal_digests();
     let old = cluster.status(0).unwrap().cluster_id;
     let recover = |cluster: &Cluster, flags: &[&str]| {
-        let data = cluster.nodes[0].dir.join("data");
+        let data = cluster.data_dir(0);
         let members: Vec<String> =
             cluster.nodes.iter().map(|node| format!("{}=127.0.0.1:{}", node.id, node.raft_port)).collect();
         let mut command = Command::new(binary());
         command.arg("recover").args(flags).args(["--node-id", "1", "--node-data-dir"]).arg(data);
         command.args(["--cluster-members", &members.join(",")]);
-        command.args(["--listen-raft", &raft_address(cluster, 0)]);
+        command.args(["--listen-raft", &cluster.nodes[0].raft_address()]);
         command.env("RAFT_PROXY_CLUSTER_SECRET", SECRET).stdin(Stdio::null()).output().unwrap()
     };
     // Recovery is rejected while the node runs.
     let output = recover(&cluster, &["--unsafe"]);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("in use"), "{output:?}");
-    for index in 0..3 {
-        cluster.kill(index);
-    }
+    assert_exits(&output, 1, "in use");
+    cluster.kill_all();
     // Recovery requires `--unsafe`.
     let output = recover(&cluster, &[]);
-    assert_eq!(output.status.code(), Some(64));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("--unsafe"), "{output:?}");
+    assert_exits(&output, 64, "--unsafe");
     let output = recover(&cluster, &["--unsafe", "--cluster-id", &old]);
     assert_eq!(output.status.code(), Some(64), "{output:?}");
     let output = recover(&cluster, &["--unsafe"]);
@@ -103,9 +99,8 @@ fn a_node_that_permanently_lost_its_majority_is_recovered_as_a_new_cluster() {
     let status = cluster.status(0).unwrap();
     assert_ne!(status.cluster_id, old);
     assert_eq!(voters(&cluster, 0), [1]);
-    let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(0)).unwrap();
-    assert_eq!(value, "v");
-    let files = std::fs::read_dir(cluster.nodes[0].dir.join("data")).unwrap().flatten();
+    assert_eq!(cluster.get(0, "k").unwrap(), "v");
+    let files = std::fs::read_dir(cluster.data_dir(0)).unwrap().flatten();
     let record = files.map(|file| file.path()).find(|path| path.to_string_lossy().contains("recovered-"));
     let record = std::fs::read_to_string(record.expect("there is a record")).unwrap();
     assert!(record.contains(&old) && record.contains(&status.cluster_id), "{record}");
@@ -119,8 +114,7 @@ fn a_node_that_permanently_lost_its_majority_is_recovered_as_a_new_cluster() {
     assert_eq!(used, "ERR node id has already been used in this cluster");
     let new = cluster.add(EMBEDDED);
     cluster.launch(new);
-    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", raft_address(&cluster, 0)));
+    ok(&cluster, new, &format!("RAFT.CLUSTER JOIN {}", cluster.nodes[0].raft_address()));
     wait_for_voters(&cluster, 0, &[1, 4]);
-    let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(new)).unwrap();
-    assert_eq!(value, "v");
+    assert_eq!(cluster.get(new, "k").unwrap(), "v");
 }

@@ -11,12 +11,10 @@ mod leaders;
 mod seeds;
 
 use std::collections::HashMap;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use redis::Value;
-use tests::ask::text_of;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::ask::{text_of, wait_for};
+use tests::cluster::Cluster;
 use tests::engine::Engine;
 
 const EMBEDDED: Engine = Engine::Embedded;
@@ -50,21 +48,7 @@ fn voters(cluster: &Cluster, index: usize) -> Vec<u64> {
 }
 
 fn wait_for_voters(cluster: &Cluster, index: usize, wanted: &[u64]) {
-    until(cluster, &format!("the voters {wanted:?}"), || voters(cluster, index) == wanted);
-}
-
-fn until(cluster: &Cluster, what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !done() {
-        let members = (0..cluster.nodes.len()).filter(|i| cluster.runs(*i)).map(|i| cluster.members(i));
-        assert!(Instant::now() < deadline, "in vain waited for {what}: {:#?}", members.collect::<Vec<_>>());
-        sleep(Duration::from_millis(30));
-    }
-}
-
-fn raft_address(cluster: &Cluster, index: usize) -> String {
-    let node = &cluster.nodes[index];
-    format!("127.0.0.1:{}", node.link.as_ref().map_or(node.raft_port, |link| link.port))
+    wait_for(&format!("the voters {wanted:?}"), || voters(cluster, index) == wanted);
 }
 
 fn run(cluster: &mut Cluster, step: Step) {
@@ -73,10 +57,10 @@ fn run(cluster: &mut Cluster, step: Step) {
     match step {
         Step::Join(index) => {
             cluster.launch(index);
-            let seed = raft_address(cluster, leader);
+            let seed = cluster.nodes[leader].raft_address();
             ok(cluster, index, &format!("RAFT.CLUSTER JOIN {seed}"));
             let id = cluster.nodes[index].id;
-            until(cluster, "the new voter", || voters(cluster, leader).contains(&id));
+            wait_for("the new voter", || voters(cluster, leader).contains(&id));
         }
         Step::RemoveLeader => {
             let id = cluster.nodes[leader].id;

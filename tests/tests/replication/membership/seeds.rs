@@ -8,7 +8,7 @@ use redis::Value;
 use tests::cluster::Cluster;
 use tests::netns::Network;
 
-use super::{EMBEDDED, ask, ok, raft_address, until, voters, wait_for_voters};
+use super::{EMBEDDED, ask, ok, voters, wait_for_voters};
 
 #[test]
 fn a_node_without_members_waits_and_joins_through_its_seeds() {
@@ -16,7 +16,7 @@ fn a_node_without_members_waits_and_joins_through_its_seeds() {
     for _ in 0..2 {
         cluster.add(EMBEDDED);
     }
-    let seed = raft_address(&cluster, 0);
+    let seed = cluster.nodes[0].raft_address();
     // The second node also lists an unreachable seed, and starts before the cluster exists.
     cluster.nodes[1].set("cluster.join", &format!("127.0.0.1:1,{seed}"));
     cluster.launch(1);
@@ -34,13 +34,11 @@ fn a_node_without_members_waits_and_joins_through_its_seeds() {
     wait_for_voters(&cluster, 0, &[1, 2]);
     // After a restart, each node finds its cluster from its data directory.
     for index in 0..2 {
-        cluster.kill(index);
-        cluster.launch(index);
+        cluster.crash_and_restart(index);
     }
     cluster.leader();
-    let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(1)).unwrap();
-    let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(0)).unwrap();
-    assert_eq!(value, "v");
+    cluster.run(1, "SET k v");
+    assert_eq!(cluster.get(0, "k").unwrap(), "v");
     assert_eq!(cluster.status(1).unwrap().cluster_id, id);
 }
 
@@ -76,15 +74,8 @@ impl NameServer {
     /// Starts dnsmasq with `options` in the first namespace, as the resolver for all of them.
     fn start(network: &Network, count: usize, options: &[String]) -> Self {
         let server = Command::new("ip")
-            .args([
-                "netns",
-                "exec",
-                &network.name(0),
-                "/usr/sbin/dnsmasq",
-                "--keep-in-foreground",
-                "--no-resolv",
-            ])
-            .args(["--no-hosts", "--conf-file=/dev/null", "--pid-file=", "--user=root"])
+            .args(["netns", "exec", &network.name(0), "/usr/sbin/dnsmasq", "--keep-in-foreground"])
+            .args(["--no-resolv", "--no-hosts", "--conf-file=/dev/null", "--pid-file=", "--user=root"])
             .args(options)
             .spawn()
             .unwrap();
@@ -134,7 +125,7 @@ fn a_node_finds_its_seeds_by_srv_records_and_follows_their_changes() {
     cluster.launch(0);
     cluster.launch(1);
     ok(&cluster, 0, "RAFT.CLUSTER INIT");
-    until(&cluster, "a try in vain", || cluster.log(1).contains("no seed has admitted this node yet"));
+    cluster.wait_for_log(1, "no seed has admitted this node yet");
     drop(names);
     let _names = NameServer::start(&network, 2, &service(cluster.nodes[0].raft_port));
     wait_for_voters(&cluster, 0, &[1, 2]);

@@ -10,7 +10,6 @@ use tests::harness::ground::Disk;
 use tests::seed::noise;
 
 use super::{MIB, assert_has, call, connect};
-use crate::partial_faults::data_dir;
 
 #[test]
 #[ignore = "make test-all: needs root"]
@@ -26,10 +25,9 @@ fn copies_beyond_the_free_space_are_refused_beside_kiwi() {
 
 fn check_copies(engine: Engine) {
     let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
-    let dirs = [0, 1, 2].map(|index| data_dir(&cluster, index));
+    let dirs = [0, 1, 2].map(|index| cluster.data_dir(index));
     let _disks = dirs.each_ref().map(|dir| Disk::mount(dir, "2g").unwrap());
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     let (leader, element) = (cluster.leader(), noise(40_000));
     let mut client = connect(&cluster, leader);
     for key in ["large"; 8].into_iter().chain(["small"]) {

@@ -17,7 +17,7 @@ use tests::raw::{Client, encode};
 const MIB: usize = 1 << 20;
 
 fn connect(cluster: &Cluster, index: usize) -> Client {
-    let client = Client::connect(cluster.nodes[index].port);
+    let client = cluster.client(index);
     client.stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
     client
 }
@@ -70,8 +70,7 @@ fn with_default_limits_amplifying_commands_are_refused_also_on_replay() {
     client.check(&[("DBSIZE", ":2"), ("LLEN l", ":3000")]);
     cluster.settle();
     assert!(peak_mib(&cluster) < 1280, "{} MiB", peak_mib(&cluster));
-    cluster.kill(0);
-    cluster.launch(0);
+    cluster.crash_and_restart(0);
     cluster.leader();
     cluster.assert_equal_digests();
     assert!(peak_mib(&cluster) < 1280, "{} MiB", peak_mib(&cluster));
@@ -139,7 +138,6 @@ fn a_follower_applies_each_entry_once_when_its_storage_splits_a_run() {
             client.check(&[("INCR n", &format!(":{}", 2 * count))]);
         }
         cluster.launch(follower);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }

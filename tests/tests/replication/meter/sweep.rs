@@ -124,6 +124,5 @@ fn every_command_is_bounded_alone_in_a_transaction_and_in_a_script() {
     for name in ["mget", "hmget", "sunionstore", "bf.madd"] {
         assert!(sweep.stopped.contains(name), "the calls of {name} do not amplify");
     }
-    sweep.cluster.settle();
-    sweep.cluster.assert_equal_digests();
+    sweep.cluster.assert_equal_when_settled();
 }

@@ -51,8 +51,7 @@ fn start(engine: Engine) -> (Cluster, Vec<Disk>) {
         cluster.nodes.iter_mut().for_each(|node| node.set(name, &bytes.to_string()));
     }
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     (cluster, disks)
 }
 
@@ -127,8 +126,7 @@ fn overload(engine: Engine, value_bytes: usize, slow_files: Option<&str>) {
     for node in 0..3 {
         wait_for("a write", || ask::<()>(&mut cluster.connect(node), "SET recovered yes").is_ok());
     }
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     println!("recovered at {:.1?}: {:?} MiB", start.elapsed(), assert_stable(&cluster, term));
 }
 

@@ -7,7 +7,7 @@ use tests::clock_shim::ClockShim;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
-use super::{elect, get, health, run, wait_for_alarm};
+use super::{health, wait_for_alarm};
 
 const HOUR: i64 = 3_600_000;
 
@@ -20,12 +20,12 @@ fn a_new_leader_with_a_wrong_clock_expires_nothing_before_the_first_health_round
     cluster.launch_all();
     let leader = cluster.leader();
     let wrong = (leader + 1) % 3;
-    run(&cluster, leader, "SET k v EX 100");
+    cluster.run(leader, "SET k v EX 100");
     clocks[wrong].set_ahead(20_000 * HOUR);
-    elect(&cluster, wrong);
-    run(&cluster, wrong, "SET other v");
+    cluster.elect(wrong);
+    cluster.run(wrong, "SET other v");
     for index in 0..3 {
-        assert_eq!(get(&cluster, index, "k").as_deref(), Some("v"));
+        assert_eq!(cluster.get(index, "k").as_deref(), Some("v"));
     }
     wait_for_alarm(&cluster, wrong, wrong, "clock-skew");
 }
@@ -36,8 +36,7 @@ fn a_follower_keeps_the_log_time_through_a_step_of_all_clocks_before_the_first_h
     let settings = [("raft.health_interval", "60s")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_shipped_config("");
     let clocks = ClockShim::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     // After a restart of all nodes, none knows the log time until a leader has chosen it.
     (0..3).for_each(|index| cluster.kill(index));
     cluster.launch_all();
@@ -46,13 +45,13 @@ fn a_follower_keeps_the_log_time_through_a_step_of_all_clocks_before_the_first_h
     wait_for("the reader to hear the wall clocks", || {
         health(&cluster, reader).members.iter().filter(|member| member.clock_skew_ms.is_some()).count() > 1
     });
-    run(&cluster, leader, "SET k v EX 600");
+    cluster.run(leader, "SET k v EX 600");
     wait_for("the reader to know the log time", || health(&cluster, reader).log_time_skew_ms.is_some());
     cluster.kill(leader);
     cluster.kill(restarted);
     clocks.iter().for_each(|clock| clock.set_ahead(8 * HOUR));
     cluster.launch(restarted);
-    run(&cluster, cluster.leader_other_than(leader), "SET other v");
+    cluster.run(cluster.leader_other_than(leader), "SET other v");
     for index in [reader, restarted] {
         let ttl: i64 = ask(&mut cluster.connect(index), "TTL k").unwrap();
         assert!((500..=600).contains(&ttl), "{ttl}");
@@ -70,7 +69,7 @@ fn absolute_times_are_right(cluster: &Cluster) {
     let at = unix_seconds() + 3600;
     let is_an_hour = |ttl: i64| (3500..=3605).contains(&ttl);
     wait_for("the right time", || {
-        run(cluster, 0, &format!("SET s v EXAT {at}"));
+        cluster.run(0, &format!("SET s v EXAT {at}"));
         is_an_hour(number("TTL s"))
     });
     assert_eq!(number("EXPIRETIME s"), at);
@@ -94,10 +93,9 @@ fn absolute_times_recover_after_a_start_with_all_clocks_wrong() {
         let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
         let clocks = ClockShim::give_all(&mut cluster);
         clocks.iter().for_each(|clock| clock.set_ahead(wrong));
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
-        run(&cluster, 0, "SET relative v EX 600");
-        run(&cluster, 0, "EVAL return(redis.call('TIME')) 0");
+        cluster.form();
+        cluster.run(0, "SET relative v EX 600");
+        cluster.run(0, "EVAL return(redis.call('TIME')) 0");
         if restarts {
             (0..3).for_each(|index| cluster.kill(index));
         }

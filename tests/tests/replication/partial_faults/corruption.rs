@@ -9,9 +9,7 @@ use tests::cluster::Cluster;
 use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::{self, Engine};
 
-use super::{
-    data_dir, get, metric, recover, run, wait_for_alarm, wait_for_no_alarm, wait_until_replaced, write_large,
-};
+use super::{metric, recover, wait_for_alarm, wait_for_no_alarm, wait_until_replaced, write_large};
 
 const SCRUB: [(&str, &str); 1] = [("raft.scrub_interval", "1s")];
 /// A value that the tests search for in the log files.
@@ -51,7 +49,7 @@ fn flip_in_log(cluster: &Cluster, index: usize) {
 /// Finds [`MARKER`] in the segments.
 fn find_in_log(cluster: &Cluster, index: usize) -> (usize, PathBuf) {
     let is_log = |path: &PathBuf| path.to_string_lossy().contains("/segment-");
-    let found = files(&data_dir(cluster, index).join("log")).into_iter().filter(is_log).find_map(|path| {
+    let found = files(&cluster.data_dir(index).join("log")).into_iter().filter(is_log).find_map(|path| {
         // The records are at the start of a preallocated file.
         let mut start = Vec::new();
         std::io::Read::read_to_end(
@@ -65,11 +63,11 @@ fn find_in_log(cluster: &Cluster, index: usize) -> (usize, PathBuf) {
 }
 
 fn write_marker(cluster: &Cluster) {
-    run(cluster, 0, "SET before yes");
-    run(cluster, 0, &format!("SET marked {MARKER}"));
+    cluster.run(0, "SET before yes");
+    cluster.run(0, &format!("SET marked {MARKER}"));
     // The last block of the log is written again from memory, which would undo a flip there.
-    run(cluster, 0, &format!("SET padding {}", "x".repeat(8192)));
-    (0..5).for_each(|_| run(cluster, 0, "INCR after"));
+    cluster.run(0, &format!("SET padding {}", "x".repeat(8192)));
+    (0..5).for_each(|_| cluster.run(0, "INCR after"));
     cluster.settle();
 }
 
@@ -78,9 +76,8 @@ fn is_rebuilt(cluster: &mut Cluster, index: usize) {
     assert_eq!(cluster.wait_for_end(index), Some(1));
     cluster.launch(index);
     wait_until_replaced(cluster, index);
-    cluster.settle();
-    cluster.assert_equal_digests();
-    let mut entries = fs::read_dir(data_dir(cluster, index)).unwrap().map(Result::unwrap);
+    cluster.assert_equal_when_settled();
+    let mut entries = fs::read_dir(cluster.data_dir(index)).unwrap().map(Result::unwrap);
     let aside =
         entries.find(|entry| entry.file_name().to_string_lossy().starts_with("corrupt-")).unwrap().path();
     let storage = if cluster.nodes[index].engine.is_kiwi() { "index" } else { "data" };
@@ -98,7 +95,7 @@ fn a_corrupt_log_is_reported_at_once_and_rebuilt_only_when_the_others_are_a_majo
         assert!(wait_for_alarm(&cluster, 0, 1, "corrupt").starts_with("the log"));
         let scrubs = metric(&cluster, 1, "raft_proxy_scrubs_total");
         wait_for("another scrub", || metric(&cluster, 1, "raft_proxy_scrubs_total") > scrubs);
-        run(&cluster, cluster.leader(), "SET during yes");
+        cluster.run(cluster.leader(), "SET during yes");
         cluster.launch(2);
         is_rebuilt(&mut cluster, 1);
     });
@@ -114,7 +111,7 @@ fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
         flip_in_log(&cluster, 1);
         cluster.launch(1);
         is_rebuilt(&mut cluster, 1);
-        assert_eq!(get(&cluster, 1, "marked").as_deref(), Some(MARKER));
+        assert_eq!(cluster.get(1, "marked").as_deref(), Some(MARKER));
     });
 }
 
@@ -123,8 +120,7 @@ fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
 fn a_log_with_a_bad_block_is_rebuilt_after_a_scrub_or_a_start() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &SCRUB).with_shipped_config("");
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     write_marker(&cluster);
     for (index, restarts) in [(1, true), (2, false)] {
         if restarts {
@@ -150,14 +146,13 @@ fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
     write_large(&cluster, leader, 8);
     cluster.settle();
     for index in 0..2 {
-        run(&cluster, index, "SAVE");
+        cluster.run(index, "SAVE");
         wait_for("the purge", || cluster.status(index).unwrap().purged > before + 1);
-        flip_largest(&data_dir(&cluster, index).join("snapshots"), "snap");
+        flip_largest(&cluster.data_dir(index).join("snapshots"), "snap");
     }
     cluster.launch(2);
     cluster.leader();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
     assert!((0..2).any(|index| cluster.log(index).contains("the snapshot: malformed")));
 }
@@ -170,20 +165,19 @@ fn a_snapshot_that_becomes_due_while_another_is_recreated_is_taken() {
     // This storage's snapshots are dumps, so writes continue while one is stalled.
     let mut cluster = Cluster::prepare(&[Engine::Redb], &settings);
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     write_large(&cluster, 0, 1);
-    run(&cluster, 0, "SAVE");
+    cluster.run(0, "SAVE");
     let (saved, term) = cluster.status(0).map(|status| (status.snapshot, status.term)).unwrap();
 
     // Only an unfinished dump has this prefix.
     disks[0].inject(DiskFault::Stalled, &format!("/snapshots/{saved}-{term}-"));
-    flip_largest(&data_dir(&cluster, 0).join("snapshots"), "snap");
+    flip_largest(&cluster.data_dir(0).join("snapshots"), "snap");
     wait_for("the second dump", || cluster.log(0).matches("snapshot_begun").count() >= 2);
     write_large(&cluster, 0, 8);
-    wait_for("the trigger", || cluster.log(0).contains("the log has grown"));
+    cluster.wait_for_log(0, "the log has grown");
     // The Raft core handles this write after the trigger.
-    run(&cluster, 0, "SET after yes");
+    cluster.run(0, "SET after yes");
     assert_eq!(cluster.status(0).unwrap().snapshot, saved);
 
     disks[0].heal();
@@ -202,21 +196,21 @@ fn recovers_with_a_corrupt_log(is_flushed: bool, restarts: bool) {
     }
     if restarts {
         cluster.launch_all();
-        run(&cluster, 0, "SET restarted yes");
+        cluster.run(0, "SET restarted yes");
         cluster.kill(0);
     }
     if !is_flushed {
-        fs::remove_dir_all(data_dir(&cluster, 0).join("data")).unwrap();
+        fs::remove_dir_all(cluster.data_dir(0).join("data")).unwrap();
     }
     flip_in_log(&cluster, 0);
     recover(&mut cluster, 0);
-    assert_eq!(get(&cluster, 0, "before").as_deref(), Some("yes"));
-    assert_eq!(get(&cluster, 0, "after").as_deref(), is_flushed.then_some("5"));
-    assert_eq!(get(&cluster, 0, "restarted").is_some(), restarts && is_flushed);
+    assert_eq!(cluster.get(0, "before").as_deref(), Some("yes"));
+    assert_eq!(cluster.get(0, "after").as_deref(), is_flushed.then_some("5"));
+    assert_eq!(cluster.get(0, "restarted").is_some(), restarts && is_flushed);
     assert_eq!(ask::<u64>(&mut cluster.connect(0), "INCR recovered"), Ok(1));
     cluster.kill(0);
     cluster.launch_all();
-    assert_eq!(get(&cluster, 0, "recovered").as_deref(), Some("1"));
+    assert_eq!(cluster.get(0, "recovered").as_deref(), Some("1"));
 }
 
 #[test]

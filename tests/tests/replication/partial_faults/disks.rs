@@ -8,9 +8,8 @@ use tests::cluster::{Cluster, binary};
 use tests::disk_fault::{Disk, DiskFault};
 use tests::engine::Engine;
 use tests::history::Writers;
-use tests::raw::Client;
 
-use super::{elect, get, metric, run, wait_for_alarm, wait_for_no_alarm, write_large};
+use super::{metric, wait_for_alarm, wait_for_no_alarm, write_large};
 
 const SNAPSHOTS: &str = "/data/snapshots/";
 const STORAGE: &str = "/data/data/";
@@ -19,19 +18,17 @@ const LOG: &str = "/data/log/";
 fn three(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
     let mut cluster = Cluster::prepare(&[engine; 3], settings).with_shipped_config("");
     let disks = Disk::give_all(&mut cluster);
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     (cluster, disks)
 }
 
 /// Restarts a node, so that it must read the key `cold` from its disk.
 fn make_cold(cluster: &mut Cluster, index: usize) {
-    run(cluster, index, "SET cold 1");
+    cluster.run(index, "SET cold 1");
     cluster.settle();
-    cluster.stop(index);
-    cluster.launch(index);
+    cluster.restart(index);
     cluster.leader();
-    run(cluster, index, "SET warm 1");
+    cluster.run(index, "SET warm 1");
     cluster.settle();
 }
 
@@ -43,10 +40,10 @@ fn survives_snapshots_without_space(engine: Engine) {
         let detail = wait_for_alarm(&cluster, 0, index, "snapshot-failed");
         assert!(detail.contains("No space left"), "{detail}");
     }
-    run(&cluster, 1, "SET during yes");
+    cluster.run(1, "SET during yes");
     assert!(ask::<()>(&mut cluster.connect(1), "SAVE").is_err());
     assert_eq!(metric(&cluster, 1, "raft_proxy_alarm{name=\"snapshot-failed\"}"), 1.0);
-    let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
+    let address = cluster.address(0);
     let output = Command::new(binary()).args(["ctl", "--addr", &address, "health"]).output().unwrap();
     let table = String::from_utf8_lossy(&output.stdout);
     assert!(table.contains("snapshot-failed") && !output.status.success(), "{table}");
@@ -57,7 +54,7 @@ fn survives_snapshots_without_space(engine: Engine) {
         wait_for_no_alarm(&cluster, index);
         assert!(cluster.status(index).unwrap().snapshot > 0);
     }
-    assert_eq!(get(&cluster, 2, "during").as_deref(), Some("yes"));
+    assert_eq!(cluster.get(2, "during").as_deref(), Some("yes"));
     cluster.assert_equal_digests();
 }
 
@@ -82,7 +79,7 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
     let before = cluster.status(leader).unwrap().last_log;
     write_large(&cluster, leader, 8);
     for index in 0..2 {
-        run(&cluster, index, "SAVE");
+        cluster.run(index, "SAVE");
         wait_for("the purge", || cluster.status(index).unwrap().purged > before + 1);
     }
     disks[2].inject(DiskFault::Full, SNAPSHOTS);
@@ -95,8 +92,7 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
     });
     disks[2].heal();
     wait_for_no_alarm(&cluster, 2);
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -104,19 +100,19 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
 fn a_leader_whose_storage_stalls_transfers_leadership() {
     let (mut cluster, disks) = three(Engine::Embedded, &[]);
     make_cold(&mut cluster, 0);
-    elect(&cluster, 0);
+    cluster.elect(0);
     disks[0].inject(DiskFault::Stalled, STORAGE);
-    let mut client = Client::connect(cluster.nodes[1].port);
+    let mut client = cluster.client(1);
     client.send(&[b"INCR", b"cold"]);
     wait_for("another leader", || {
         matches!(ask::<String>(&mut cluster.connect(1), "INFO raft"), Ok(info)
         if info.contains("raft_leader_id:2") || info.contains("raft_leader_id:3"))
     });
-    run(&cluster, 2, "SET during yes");
+    cluster.run(2, "SET during yes");
     wait_for_alarm(&cluster, 1, 0, "stalled-storage");
     disks[0].heal();
     wait_for_no_alarm(&cluster, 0);
-    assert_eq!(get(&cluster, 0, "cold").as_deref(), Some("2"));
+    assert_eq!(cluster.get(0, "cold").as_deref(), Some("2"));
     cluster.assert_equal_digests();
 }
 
@@ -139,9 +135,9 @@ fn a_node_with_one_cpu_still_reports_its_stalled_storage() {
 fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() {
     let (mut cluster, disks) = three(Engine::Embedded, &[]);
     make_cold(&mut cluster, 0);
-    elect(&cluster, 1);
+    cluster.elect(1);
     disks[0].inject(DiskFault::Stalled, STORAGE);
-    run(&cluster, 1, "INCR cold");
+    cluster.run(1, "INCR cold");
     let before = cluster.status(1).unwrap().applied;
     write_large(&cluster, 1, 200);
     wait_for_alarm(&cluster, 1, 0, "stalled-storage");
@@ -152,8 +148,7 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
     wait_for("a transfer", || ask::<()>(&mut cluster.connect(1), "RAFT.TRANSFER_LEADER").is_ok());
     assert_ne!(cluster.leader(), 0);
     disks[0].heal();
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -198,15 +193,14 @@ fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
     wait_for_alarm(&cluster, 1, 0, "stalled-disk");
     disks[0].heal();
     wait_for_no_alarm(&cluster, 0);
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
 #[ignore = "make test-all: fault injection"]
 fn a_command_that_is_long_on_every_node_causes_no_handover() {
     let (cluster, _disks) = three(Engine::Embedded, &[("limits.script_instructions", "1000000000")]);
-    let mut caller = Client::connect(cluster.nodes[0].port);
+    let mut caller = cluster.client(0);
     caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
     wait_for("all to be busy for long", || {
         let members = cluster.members(0).unwrap_or_default();

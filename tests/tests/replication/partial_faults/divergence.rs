@@ -16,7 +16,7 @@ use tests::ledger::Ledgers;
 use tests::process;
 use tokio::runtime::Runtime;
 
-use super::{data_dir, elect, get, metric, run, wait_for_alarm, wait_for_no_alarm, wait_for_repairs};
+use super::{metric, wait_for_alarm, wait_for_no_alarm, wait_for_repairs};
 
 const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 
@@ -45,7 +45,7 @@ fn plant(cluster: &mut Cluster, index: usize, at: u64, lines: &[&str]) {
     cluster.settle();
     cluster.stop(index);
     let mut config = ClusterConfig::default();
-    (config.node.data_dir, config.cluster.enabled) = (data_dir(cluster, index), true);
+    (config.node.data_dir, config.cluster.enabled) = (cluster.data_dir(index), true);
     if let Some(kiwi) = &cluster.nodes[index].kiwi {
         (config.storage.kind, config.storage.address) = (StorageKind::Kiwi, kiwi.address());
         config.storage.settle_time = Duration::ZERO;
@@ -79,7 +79,7 @@ fn write(cluster: &Cluster, lines: &[&str]) -> u64 {
 }
 
 fn evidence(cluster: &Cluster, index: usize) -> Vec<File> {
-    let files = fs::read_dir(data_dir(cluster, index)).unwrap().map(Result::unwrap);
+    let files = fs::read_dir(cluster.data_dir(index)).unwrap().map(Result::unwrap);
     let kept = files.filter(|file| file.file_name().to_string_lossy().starts_with("diverged-"));
     kept.map(|file| File::open(file.path()).unwrap()).collect()
 }
@@ -91,8 +91,7 @@ fn wait_for_pass(cluster: &Cluster, index: usize) {
 
 fn assert_converged(cluster: &Cluster) {
     (0..3).for_each(|index| wait_for_no_alarm(cluster, index));
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -130,9 +129,9 @@ fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_cont
             "COPY set extra DB 3",
         ];
         plant(&mut cluster, 2, at, &[&TYPES.map(|[_, planted, _]| planted)[..], &more].concat());
-        elect(&cluster, 2);
+        cluster.elect(2);
         let writers = Ledgers::start(3, &cluster.ports());
-        run(&cluster, 0, "CONFIG SET raft.compare_interval 1s");
+        cluster.run(0, "CONFIG SET raft.compare_interval 1s");
         wait_for_repairs(&cluster, 2, 1);
         writers.wait_for(50);
         writers.finish().check(&mut cluster.connect(2));
@@ -144,7 +143,7 @@ fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_cont
             assert!(report.contains(&format!("'{key}' (db 0)")), "{key}: {report}");
         }
         assert_converged(&cluster);
-        assert_eq!(get(&cluster, 2, "string").as_deref(), Some("1"));
+        assert_eq!(cluster.get(2, "string").as_deref(), Some("1"));
         let kept = MemoryAdapter::new();
         kept.install_blocking(evidence(&cluster, 2).remove(0)).unwrap();
         let read = Runtime::new().unwrap().block_on(kept.read(0, vec!["GET".into(), "string".into()], 0));
@@ -159,25 +158,25 @@ fn without_a_majority_nothing_is_replaced_until_an_operator_chooses() {
     let at = write(&cluster, &["MSET a 0 b 0"]);
     plant(&mut cluster, 1, at, &["SET a 1"]);
     plant(&mut cluster, 2, at, &["SET b 2"]);
-    run(&cluster, 0, "CONFIG SET raft.compare_interval 1s");
+    cluster.run(0, "CONFIG SET raft.compare_interval 1s");
     for index in 0..3 {
         assert!(wait_for_alarm(&cluster, index, index, "diverged").contains("differing keys (2)"));
     }
     // Two nodes agree on the effects of this write, but not on their content.
-    run(&cluster, 0, "INCR a");
+    cluster.run(0, "INCR a");
     let before = metric(&cluster, 1, LAST_PASS);
     wait_for("further passes", || metric(&cluster, 1, LAST_PASS) > before + 3.0);
-    assert_eq!([0, 1, 2].map(|index| get(&cluster, index, "a").unwrap()), ["1", "2", "1"]);
+    assert_eq!([0, 1, 2].map(|index| cluster.get(index, "a").unwrap()), ["1", "2", "1"]);
     for (source, error) in [("1", "another member"), ("9", "does not exist"), ("x", "node id")] {
         let refused =
             text_of(&ask::<()>(&mut cluster.connect(0), &format!("RAFT.NODE REBUILD {source}")).unwrap_err());
         assert!(refused.contains(error), "{refused}");
     }
     assert!((0..3).all(|index| evidence(&cluster, index).is_empty()));
-    run(&cluster, 0, "RAFT.NODE REBUILD 2");
+    cluster.run(0, "RAFT.NODE REBUILD 2");
     wait_for_repairs(&cluster, 2, 1);
     assert_converged(&cluster);
-    assert_eq!(["a", "b"].map(|key| get(&cluster, 2, key).unwrap()), ["2", "0"]);
+    assert_eq!(["a", "b"].map(|key| cluster.get(2, key).unwrap()), ["2", "0"]);
 }
 
 #[test]
@@ -195,9 +194,9 @@ fn a_repair_survives_a_crash_and_the_diverged_content_is_not_served_again() {
             cluster.nodes[2].stop_at = None;
             cluster.launch(2);
             cluster.leader();
-            assert_eq!(get(&cluster, 2, "k").as_deref(), Some("2"));
+            assert_eq!(cluster.get(2, "k").as_deref(), Some("2"));
             wait_for_repairs(&cluster, 2, 1);
-            assert!(!data_dir(&cluster, 2).join("diverged").exists());
+            assert!(!cluster.data_dir(2).join("diverged").exists());
             assert_converged(&cluster);
         }
     });
@@ -216,7 +215,7 @@ fn a_pass_of_several_slices_completes_under_writes_on_different_backends() {
     }
     let writers = Ledgers::start(3, &cluster.ports());
     assert_eq!(metric(&cluster, 1, LAST_PASS), 0.0);
-    run(&cluster, cluster.leader(), "CONFIG SET raft.compare_interval 1s");
+    cluster.run(cluster.leader(), "CONFIG SET raft.compare_interval 1s");
     (0..3).for_each(|index| wait_for("a pass", || metric(&cluster, index, LAST_PASS) > 0.0));
     writers.finish().check(&mut connection);
 }
@@ -226,14 +225,14 @@ fn a_pass_of_several_slices_completes_under_writes_on_different_backends() {
 fn a_pass_resumes_after_a_restart_of_all_members() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     // Each of these keys fills a slice.
-    (0..6).for_each(|key| run(&cluster, 0, &format!("SETRANGE {key} {} x", 16 << 20)));
-    let bookmarks = [0, 1, 2].map(|index| data_dir(&cluster, index).join("compared"));
+    (0..6).for_each(|key| cluster.run(0, &format!("SETRANGE {key} {} x", 16 << 20)));
+    let bookmarks = [0, 1, 2].map(|index| cluster.data_dir(index).join("compared"));
     cluster.stop(2);
     cluster.nodes[2].stop_at = Some("slice-compared:2".to_owned());
     cluster.launch(2);
     cluster.leader();
     cluster.settle();
-    run(&cluster, 2, "CONFIG SET raft.compare_interval 1s");
+    cluster.run(2, "CONFIG SET raft.compare_interval 1s");
     wait_for("two slices", || process::hangs(cluster.pid(2)));
     (0..3).for_each(|index| cluster.kill(index));
     assert!(bookmarks.iter().all(|path| path.exists()));
@@ -241,9 +240,9 @@ fn a_pass_resumes_after_a_restart_of_all_members() {
     cluster.nodes[2].stop_at = None;
     cluster.launch_all();
     cluster.settle();
-    run(&cluster, 1, "CONFIG SET raft.compare_interval 1s");
+    cluster.run(1, "CONFIG SET raft.compare_interval 1s");
     (0..3).for_each(|index| wait_for("a pass", || metric(&cluster, index, LAST_PASS) > 0.0));
-    run(&cluster, 1, "CONFIG SET raft.compare_interval 0s");
+    cluster.run(1, "CONFIG SET raft.compare_interval 0s");
     wait_for("the end of the last pass", || !bookmarks.iter().any(|path| path.exists()));
     assert!(cluster.log(1).contains("resuming the comparison of all content"));
 }

@@ -12,16 +12,15 @@ use tests::long_form;
 use tests::seed::noise;
 use tests::solo::Solo;
 
-use super::{data_dir, get, metric, run, wait_for_alarm, wait_for_no_alarm, write_large};
+use super::{metric, wait_for_alarm, wait_for_no_alarm, write_large};
 
 const REFUSAL: &str = "OOM command not allowed when the disk is full";
 
 /// The disks come last, so that they are unmounted before the cluster's directory is removed.
 fn start(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
     let mut cluster = Cluster::prepare(&[engine; 3], settings).with_shipped_config("");
-    let disks = (0..3).map(|index| Disk::mount(&data_dir(&cluster, index), "256m").unwrap()).collect();
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    let disks = (0..3).map(|index| Disk::mount(&cluster.data_dir(index), "256m").unwrap()).collect();
+    cluster.form();
     (cluster, disks)
 }
 
@@ -56,12 +55,12 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
             let session: String = ask(&mut connections[0], "RAFT.SESSION OPEN").unwrap();
             let once = format!("RAFT.ONCE {session} 1 EVAL return(redis.call('INCR','count')) 0");
             cluster.settle();
-            let fillers = [0, 1, 2].map(|index| Filler::start(&data_dir(&cluster, index)));
+            let fillers = [0, 1, 2].map(|index| Filler::start(&cluster.data_dir(index)));
             for (index, connection) in connections.iter_mut().enumerate() {
                 count += count_until(connection, false);
                 wait_for_alarm(&cluster, 0, index, "disk-full");
                 // A flush that fails makes RocksDB refuse all writes.
-                run(&cluster, index, "BGSAVE");
+                cluster.run(index, "BGSAVE");
             }
             for key in 0..300 {
                 assert!(connections[key % 3].get::<_, Vec<u8>>(key).unwrap() == value);
@@ -84,8 +83,7 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
                 assert_eq!(ask(connection, &once), Ok(count));
             }
             assert_eq!(connections[0].get("count"), Ok(count));
-            cluster.settle();
-            cluster.assert_equal_digests();
+            cluster.assert_equal_when_settled();
         });
     });
 }
@@ -107,7 +105,7 @@ fn use_up_the_reserves(nodes: usize) {
     let (cluster, _disks) = start(Engine::Embedded, &[]);
     let leader = cluster.leader();
     let fillers: Vec<_> =
-        (1..=nodes).map(|step| Filler::start(&data_dir(&cluster, (leader + step) % 3))).collect();
+        (1..=nodes).map(|step| Filler::start(&cluster.data_dir((leader + step) % 3))).collect();
     let mut connections = [0, 1, 2].map(|index| cluster.connect(index));
     for connection in &mut connections {
         count_until(connection, false);
@@ -135,15 +133,15 @@ fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_fo
     engine::on_each(|engine| {
         let (mut cluster, _disks) = start(engine, &[]);
         let full = cluster.leader();
-        let filler = Filler::start(&data_dir(&cluster, full));
+        let filler = Filler::start(&cluster.data_dir(full));
         wait_for("another leader", || cluster.leader() != full);
         write_large(&cluster, cluster.leader(), 40);
         wait_for("a declined append", || {
             wait_for_alarm(&cluster, full, full, "disk-full").contains("falls behind")
         });
         for count in 1..=20 {
-            run(&cluster, count % 3, "INCR count");
-            assert_eq!(get(&cluster, full, "count"), Some(count.to_string()));
+            cluster.run(count % 3, "INCR count");
+            assert_eq!(cluster.get(full, "count"), Some(count.to_string()));
             std::thread::sleep(Duration::from_millis(150));
         }
         assert!(metric(&cluster, full, "raft_proxy_forwarded_reads_total") > 0.0);
@@ -151,11 +149,9 @@ fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_fo
         wait_for_no_alarm(&cluster, full);
         cluster.settle();
         // The log must be intact despite the failed writes.
-        cluster.kill(full);
-        cluster.launch(full);
+        cluster.crash_and_restart(full);
         cluster.leader();
-        cluster.settle();
-        cluster.assert_equal_digests();
+        cluster.assert_equal_when_settled();
     });
 }
 
@@ -165,12 +161,12 @@ fn without_the_leader_a_full_follower_that_lags_leaves_only_local_reads() {
     let (mut cluster, _disks) = start(Engine::Embedded, &[]);
     let leader = cluster.leader();
     let (full, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let filler = Filler::start(&data_dir(&cluster, full));
+    let filler = Filler::start(&cluster.data_dir(full));
     wait_for_alarm(&cluster, full, full, "disk-full");
     // This exceeds the reserve of 16 MiB.
     write_large(&cluster, leader, 100);
-    run(&cluster, leader, "SET key yes");
-    assert_eq!(get(&cluster, other, "key").as_deref(), Some("yes"));
+    cluster.run(leader, "SET key yes");
+    assert_eq!(cluster.get(other, "key").as_deref(), Some("yes"));
     cluster.kill(leader);
     let read = |line| ask::<String>(&mut cluster.connect(other), line);
     assert!(read("GET key").is_err());
@@ -191,8 +187,7 @@ fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
     assert_eq!(connection.del((0..keys).collect::<Vec<u64>>()), Ok(keys));
     count_until(&mut connection, true);
     (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
@@ -210,9 +205,8 @@ fn a_cluster_of_one_reuses_the_space_of_every_other_key() {
     };
     engine::on_each(|engine| {
         let mut cluster = Cluster::prepare(&[engine], &[]).with_shipped_config("");
-        let _disk = Disk::mount(&data_dir(&cluster, 0), "450m").unwrap();
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        let _disk = Disk::mount(&cluster.data_dir(0), "450m").unwrap();
+        cluster.form();
         let (mut connection, mut batches, mut accepted_at) = (cluster.connect(0), 0, Instant::now());
         // The first refusals end when the log has been purged.
         while accepted_at.elapsed() < Duration::from_secs(6) {

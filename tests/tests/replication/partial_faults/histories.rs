@@ -1,51 +1,42 @@
 //! An older copy of a member helps to elect a leader that lacks an acknowledged write.
 
-use std::fs;
-use std::path::Path;
-use std::process::Command;
-
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
-use super::{data_dir, get, run, wait_for_alarm};
+use super::wait_for_alarm;
+use crate::copy_dir;
 
 const CONFLICT: &str = "has a history that conflicts with its cluster's";
-
-fn copy(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
-}
 
 fn three() -> Cluster {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
     cluster.nodes.iter_mut().for_each(|node| node.link = Some(tests::link::Link::to(node.raft_port)));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     cluster
 }
 
 /// Returns a cluster in which `k` is `old`, and its stopped node, on which `k` is `new`.
 fn fork() -> (Cluster, usize) {
     let mut cluster = three();
-    run(&cluster, 0, "SET k old");
+    cluster.run(0, "SET k old");
     cluster.settle();
     let a = cluster.leader();
     let (b, c, older) = ((a + 1) % 3, (a + 2) % 3, cluster.dir().join("older"));
     cluster.kill(b);
-    copy(&data_dir(&cluster, b), &older);
+    copy_dir(&cluster.data_dir(b), &older);
     cluster.launch(b);
     cluster.leader();
     cluster.kill(c);
-    run(&cluster, cluster.leader(), "SET k new");
+    cluster.run(cluster.leader(), "SET k new");
     cluster.settle();
     cluster.kill(b);
     cluster.stop(a);
-    copy(&older, &data_dir(&cluster, b));
+    copy_dir(&older, &cluster.data_dir(b));
     cluster.launch(b);
     cluster.launch(c);
     let leader = cluster.leader();
-    (0..40).for_each(|_| run(&cluster, leader, "INCR n"));
+    (0..40).for_each(|_| cluster.run(leader, "INCR n"));
     cluster.settle();
     (cluster, a)
 }
@@ -68,11 +59,11 @@ fn a_node_with_a_conflicting_history_does_not_start_and_keeps_its_data() {
     let (other, before) = ((a + 1) % 3, cluster.log(a).len());
     cluster.launch(a);
     assert!(wait_for_alarm(&cluster, other, a, "refused").contains(CONFLICT));
-    assert_eq!(get(&cluster, other, "k").as_deref(), Some("old"));
+    assert_eq!(cluster.get(other, "k").as_deref(), Some("old"));
     stays_refused(&mut cluster, a, CONFLICT);
     assert!(!cluster.log(a)[before..].contains("ready for clients"));
     super::recover(&mut cluster, a);
-    assert_eq!(get(&cluster, a, "k").as_deref(), Some("new"));
+    assert_eq!(cluster.get(a, "k").as_deref(), Some("new"));
 }
 
 #[test]
@@ -90,11 +81,11 @@ fn a_node_with_a_conflicting_history_that_cannot_reach_peers_exits_when_the_lead
 fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     let mut cluster = three();
     let older = [0, 1].map(|index| cluster.dir().join(format!("older-{index}")));
-    super::elect(&cluster, 0);
-    run(&cluster, 0, "SET k old");
+    cluster.elect(0);
+    cluster.run(0, "SET k old");
     cluster.settle();
     (0..3).for_each(|index| cluster.kill(index));
-    (0..2).for_each(|index| copy(&data_dir(&cluster, index), &older[index]));
+    (0..2).for_each(|index| copy_dir(&cluster.data_dir(index), &older[index]));
     // Only the first node can campaign, so it leads the same term twice.
     (0..3).for_each(|index| [2, 3].into_iter().for_each(|id| cluster.link(index).cut_from(id)));
     let write = |cluster: &Cluster, line| wait_for(line, || ask::<()>(&mut cluster.connect(0), line).is_ok());
@@ -104,7 +95,7 @@ fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     cluster.stop(2);
     cluster.kill(0);
     for (index, older) in older.iter().enumerate() {
-        copy(older, &data_dir(&cluster, index));
+        copy_dir(older, &cluster.data_dir(index));
         cluster.launch(index);
     }
     (0..40).for_each(|_| write(&cluster, "INCR n"));
@@ -115,7 +106,7 @@ fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     });
     cluster.mend_all();
     stays_refused(&mut cluster, 2, CONFLICT);
-    println!("{}", std::fs::read_to_string(data_dir(&cluster, 2).join("refused")).unwrap());
+    println!("{}", std::fs::read_to_string(cluster.data_dir(2).join("refused")).unwrap());
 }
 
 #[test]
@@ -125,13 +116,13 @@ fn a_rolled_back_node_stays_rejected_after_the_detecting_leader_is_gone() {
     let leader = cluster.leader();
     let (victim, older) = ((leader + 1) % 3, cluster.dir().join("older"));
     cluster.stop(victim);
-    copy(&data_dir(&cluster, victim), &older);
+    copy_dir(&cluster.data_dir(victim), &older);
     cluster.launch(victim);
     cluster.leader();
-    (0..20).for_each(|_| run(&cluster, leader, "INCR n"));
+    (0..20).for_each(|_| cluster.run(leader, "INCR n"));
     cluster.settle();
     cluster.kill(victim);
-    copy(&older, &data_dir(&cluster, victim));
+    copy_dir(&older, &cluster.data_dir(victim));
     cluster.launch(victim);
     stays_refused(&mut cluster, victim, "is an older copy");
 }

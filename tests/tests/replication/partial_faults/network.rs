@@ -7,9 +7,8 @@ use nix::sys::signal::Signal;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
-use tests::raw::Client;
 
-use super::{elect, get, metric, run, write_large};
+use super::{metric, write_large};
 
 fn cut(cluster: &Cluster, one: usize, other: usize) {
     cluster.link(one).cut_from(cluster.nodes[other].id);
@@ -20,7 +19,6 @@ fn cut(cluster: &Cluster, one: usize, other: usize) {
 #[ignore = "make test-all: fault injection"]
 fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
     let mut cluster = Cluster::start_linked(&[Engine::Embedded; 5], &[]);
-    cluster.wait_for_newest_version();
     let leader = cluster.leader();
     let [reached, first, second, down] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
     cluster.kill(down);
@@ -29,7 +27,7 @@ fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
     wait_for("a write", || ask::<()>(&mut cluster.connect(reached), "SET during yes").is_ok());
     cluster.mend_all();
     cluster.leader();
-    assert_eq!(get(&cluster, leader, "during").as_deref(), Some("yes"));
+    assert_eq!(cluster.get(leader, "during").as_deref(), Some("yes"));
     cluster.assert_equal_digests();
 }
 
@@ -50,7 +48,7 @@ fn a_leader_with_slow_links_is_replaced() {
             .is_some_and(|id| id != cluster.nodes[slow].id)
     });
     others.iter().for_each(|other| cluster.link(*other).delay(Duration::ZERO));
-    run(&cluster, cluster.leader(), "SET after yes");
+    cluster.run(cluster.leader(), "SET after yes");
     cluster.assert_equal_digests();
 }
 
@@ -61,7 +59,6 @@ fn a_slow_leader_steps_down_although_it_still_reaches_its_followers() {
     // The followers do not time out unless the leader stops its appends.
     let settings = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "2500ms")];
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
-    cluster.wait_for_newest_version();
     let slow = cluster.leader();
     let (id, others) = (cluster.nodes[slow].id, [(slow + 1) % 3, (slow + 2) % 3]);
     others.iter().for_each(|other| cluster.link(*other).delay_from(id, DELAY));
@@ -75,7 +72,7 @@ fn a_slow_leader_steps_down_although_it_still_reaches_its_followers() {
     assert!(log.contains("giving up leadership") && !log.contains("leadership was transferred"), "{log}");
     others.iter().for_each(|other| cluster.link(*other).delay(Duration::ZERO));
     cluster.leader();
-    let count: u32 = get(&cluster, slow, "count").unwrap().parse().unwrap();
+    let count: u32 = cluster.get(slow, "count").unwrap().parse().unwrap();
     assert!((acknowledged..=sent).contains(&count), "{count} of {sent}, {acknowledged} acknowledged");
     cluster.assert_equal_digests();
 }
@@ -89,8 +86,8 @@ fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
     cluster.settle();
     let next = (cluster.leader() + 1) % 3;
     let before = metric(&cluster, next, SENT);
-    elect(&cluster, next);
-    run(&cluster, next, "SET after yes");
+    cluster.elect(next);
+    cluster.run(next, "SET after yes");
     cluster.settle();
     let sent = metric(&cluster, next, SENT) - before;
     assert!(sent < f64::from(256 << 10), "{sent} bytes were sent");
@@ -119,11 +116,11 @@ fn pause_and_kill_leader(start: impl FnOnce(&[Engine], &[(&str, &str)]) -> Clust
     cluster.signal(leader, Signal::SIGSTOP);
     sleep(TIMEOUT / 4);
     cluster.signal(leader, Signal::SIGCONT);
-    Client::connect(cluster.nodes[leader].port).check(&[("SET before yes", "+OK"), ("WAIT 2 0", ":2")]);
+    cluster.client(leader).check(&[("SET before yes", "+OK"), ("WAIT 2 0", ":2")]);
     assert_eq!(cluster.status(follower).unwrap().term, term);
     cluster.kill(leader);
     // The request timeout is shorter than the election timeout.
-    run(&cluster, follower, "SET after yes");
+    cluster.run(follower, "SET after yes");
 }
 
 #[test]
@@ -135,7 +132,7 @@ fn a_tcp_proxy_that_drops_the_connections_of_a_running_leader_does_not_shorten_i
     // Outlasts the promises that nodes assume at their start.
     sleep(Duration::from_secs(3));
     let leader = cluster.leader();
-    run(&cluster, leader, "SET k old");
+    cluster.run(leader, "SET k old");
     let read = || ask::<String>(&mut cluster.connect(leader), "RAFT.READ lease GET k").ok();
     cluster.isolate(leader);
     assert_eq!(read().as_deref(), Some("old"));

@@ -6,13 +6,14 @@ use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::history::Writers;
-use tests::{ports, process};
+use tests::ports;
+use tests::process::Process;
 
-use super::{data_dir, get, run, wait_until_replaced};
+use super::wait_until_replaced;
 
 fn wipe(cluster: &mut Cluster, index: usize) {
     cluster.kill(index);
-    fs::remove_dir_all(data_dir(cluster, index)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(index)).unwrap();
     cluster.launch(index);
 }
 
@@ -30,8 +31,7 @@ fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
         assert!(cluster.nodes[index].id > highest);
     }
     let history = writers.finish();
-    cluster.stop(0);
-    cluster.launch(0);
+    cluster.restart(0);
     cluster.leader();
     assert_eq!(cluster.status(0).unwrap().id, cluster.nodes[0].id);
     history.check(&mut cluster.connect(0));
@@ -43,15 +43,15 @@ fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
 fn a_wiped_member_does_not_vote_and_waits_for_a_majority() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     cluster.kill(2);
-    run(&cluster, cluster.leader(), "SET acknowledged yes");
+    cluster.run(cluster.leader(), "SET acknowledged yes");
     cluster.kill(1);
     wipe(&mut cluster, 0);
     cluster.launch(2);
-    wait_for("the wiped node to wait", || cluster.log(0).contains("waits to rejoin"));
+    cluster.wait_for_log(0, "waits to rejoin");
     cluster.launch(1);
     wait_until_replaced(&mut cluster, 0);
     for index in 0..3 {
-        assert_eq!(get(&cluster, index, "acknowledged").as_deref(), Some("yes"));
+        assert_eq!(cluster.get(index, "acknowledged").as_deref(), Some("yes"));
     }
 }
 
@@ -66,13 +66,12 @@ fn a_member_that_joined_through_seeds_rejoins_through_them() {
     wait_for("three voters", || {
         cluster.members(0).is_some_and(|all| all.iter().filter(|one| one.voter).count() == 3)
     });
-    run(&cluster, 0, "SET k v");
+    cluster.run(0, "SET k v");
     wipe(&mut cluster, joiner);
     wait_until_replaced(&mut cluster, joiner);
-    cluster.stop(joiner);
-    cluster.launch(joiner);
+    cluster.restart(joiner);
     cluster.leader();
-    assert_eq!(get(&cluster, joiner, "k").as_deref(), Some("v"));
+    assert_eq!(cluster.get(joiner, "k").as_deref(), Some("v"));
 }
 
 #[test]
@@ -92,10 +91,9 @@ fn a_second_process_with_the_configuration_of_a_running_member_does_not_evict_it
     }
     let log = cluster.dir().join("copy.log");
     copy.args(args).env("RAFT_PROXY_CLUSTER_SECRET", tests::cluster::SECRET);
-    let mut child =
-        copy.stdin(std::process::Stdio::piped()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+    let node = Process::start(&mut copy, &log).unwrap();
     let said = || fs::read_to_string(&log).unwrap();
-    assert_eq!(process::wait_for_end(&mut child, tests::cluster::WAIT_TIMEOUT, said).code(), Some(1));
+    assert_eq!(node.wait_for_end(tests::cluster::WAIT_TIMEOUT, said).code(), Some(1));
     assert!(said().contains("the node is not at its address"), "{}", said());
     let ids: Vec<u64> = cluster.members(1).unwrap().iter().map(|member| member.id).collect();
     assert_eq!(ids, [1, 2, 3]);

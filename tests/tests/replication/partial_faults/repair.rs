@@ -14,9 +14,7 @@ use tests::engine::{self, Engine};
 use tests::http;
 
 use super::corruption::{flip_largest, largest};
-use super::{
-    data_dir, elect, metric, run, wait_for_alarm, wait_for_no_alarm, wait_for_repairs, wait_until_replaced,
-};
+use super::{metric, wait_for_alarm, wait_for_no_alarm, wait_for_repairs, wait_until_replaced};
 
 const KEYS: usize = 400;
 
@@ -32,13 +30,12 @@ impl Filled {
         let settings = [settings, &[("raft.keep_entries", "0"), ("storage.keep_values", "1KiB")]].concat();
         let mut cluster = Cluster::prepare(&[engine; 3], &settings).with_shipped_config("");
         let disks = Disk::give_all(&mut cluster);
-        cluster.launch_all();
-        cluster.wait_for_newest_version();
+        cluster.form();
         let values: Vec<_> = tests::seed::noise(KEYS * 1000).chunks(1000).map(<[u8]>::to_vec).collect();
         let () = cluster.connect(0).mset(&values.iter().enumerate().collect::<Vec<_>>()).unwrap();
         cluster.settle();
         for index in 0..3 {
-            run(&cluster, index, "SAVE");
+            cluster.run(index, "SAVE");
             wait_for("the purge", || cluster.status(index).unwrap().purged > 0);
         }
         Self { cluster, disks, values }
@@ -54,7 +51,7 @@ impl Filled {
 
     fn storage(&self, index: usize) -> PathBuf {
         let storage = if self.cluster.nodes[index].engine.is_kiwi() { "index" } else { "data" };
-        data_dir(&self.cluster, index).join(storage)
+        self.cluster.data_dir(index).join(storage)
     }
 
     fn corrupt(&self, index: usize) {
@@ -71,8 +68,7 @@ impl Filled {
     fn assert_sound(&self) {
         self.cluster.leader();
         (0..3).for_each(|index| wait_for_no_alarm(&self.cluster, index));
-        self.cluster.settle();
-        self.cluster.assert_equal_digests();
+        self.cluster.assert_equal_when_settled();
         (0..3).for_each(|index| self.read_all(index));
     }
 }
@@ -130,7 +126,7 @@ fn an_index_that_cannot_be_opened_is_rebuilt() {
     engine::on_each_kiwi(|engine| {
         let mut filled = Filled::start(engine, &[]);
         filled.cluster.kill(1);
-        fs::write(data_dir(&filled.cluster, 1).join("index/CURRENT"), "garbage").unwrap();
+        fs::write(filled.cluster.data_dir(1).join("index/CURRENT"), "garbage").unwrap();
         filled.cluster.launch(1);
         filled.assert_sound();
     });
@@ -140,11 +136,11 @@ fn an_index_that_cannot_be_opened_is_rebuilt() {
 #[ignore = "make test-all: fault injection"]
 fn a_leader_with_a_corrupt_snapshot_and_an_emptied_follower_are_both_repaired() {
     let mut filled = Filled::start(Engine::Embedded, &[]);
-    elect(&filled.cluster, 0);
+    filled.cluster.elect(0);
     filled.corrupt(0);
     let cluster = &mut filled.cluster;
     cluster.kill(2);
-    fs::remove_dir_all(data_dir(cluster, 2)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     cluster.launch(2);
     wait_until_replaced(cluster, 2);
     wait_for_repairs(cluster, 0, 1);
@@ -159,7 +155,7 @@ fn a_node_whose_checkpoint_is_corrupt_too_fetches_the_storage_without_a_majority
         let mut filled = Filled::start(Engine::Embedded, &[("cluster.rejoin", "false")]);
         [1, 2].into_iter().for_each(|index| filled.cluster.kill(index));
         filled.corrupt(1);
-        let (directory, cluster) = (data_dir(&filled.cluster, 1), &mut filled.cluster);
+        let (directory, cluster) = (filled.cluster.data_dir(1), &mut filled.cluster);
         let identity = fs::read(directory.join("identity")).unwrap();
         match is_deleted {
             true => fs::remove_dir_all(directory.join("data")).unwrap(),
@@ -167,7 +163,7 @@ fn a_node_whose_checkpoint_is_corrupt_too_fetches_the_storage_without_a_majority
         }
         cluster.launch(1);
         // This write needs the repaired node for its quorum.
-        run(cluster, cluster.leader(), "SET after yes");
+        cluster.run(cluster.leader(), "SET after yes");
         assert!(cluster.log(1).contains("fetching a snapshot from a peer"));
         assert_eq!(fs::read(directory.join("identity")).unwrap(), identity);
         cluster.launch(2);
@@ -184,7 +180,7 @@ fn a_last_copy_reports_its_corruption_and_serves_what_it_can_until_a_peer_return
     [1, 2].into_iter().for_each(|index| filled.cluster.kill(index));
     filled.corrupt(0);
     // Otherwise the node would rebuild its storage from this checkpoint.
-    let snapshots = data_dir(&filled.cluster, 0).join("snapshots");
+    let snapshots = filled.cluster.data_dir(0).join("snapshots");
     if fs::metadata(largest(&snapshots, "sst").0).unwrap().nlink() == 1 {
         flip_largest(&snapshots, "sst");
     }

@@ -6,16 +6,14 @@ use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::Engine::{Embedded, Redb};
 use tests::ledger::Ledgers;
-use tests::raw::Client;
 use tests::solo::Solo;
 
-use crate::partial_faults::{elect, metric};
+use crate::partial_faults::metric;
 
 /// Writes keys of every type, and then large strings until the leader has purged the log that a stopped node needs.
 fn write_past_the_log(cluster: &Cluster, name: &str) -> u64 {
     let leader = cluster.leader();
-    let (before, mut client) =
-        (cluster.status(leader).unwrap().last_log, Client::connect(cluster.nodes[leader].port));
+    let (before, mut client) = (cluster.status(leader).unwrap().last_log, cluster.client(leader));
     for write in [
         "HSET @h b 1 a 2",
         "HEXPIRE @h 9000 FIELDS 1 a",
@@ -44,17 +42,17 @@ fn a_redb_node_and_two_embedded_nodes_stay_equal_through_leader_kills_and_snapsh
     let writers = Ledgers::start(3, &cluster.ports());
     // The redb node first installs a snapshot of the embedded engine, and then sends one of its own.
     for (victim, successor) in [(0, 1), (1, 0)] {
-        elect(&cluster, victim);
+        cluster.elect(victim);
         writers.wait_for(50);
         cluster.kill(victim);
-        elect(&cluster, successor);
+        cluster.elect(successor);
         let before = write_past_the_log(&cluster, &format!("round{victim}"));
         cluster.launch(victim);
         wait_for("a snapshot", || cluster.status(victim).is_some_and(|status| status.snapshot > before));
     }
     writers.finish().check(&mut cluster.connect(0));
     cluster.assert_equal_digests();
-    Client::connect(cluster.nodes[0].port).check(&[("CONFIG SET raft.compare_interval 1s", "+OK")]);
+    cluster.client(0).check(&[("CONFIG SET raft.compare_interval 1s", "+OK")]);
     wait_for("a comparison", || metric(&cluster, 0, "raft_proxy_last_comparison_time_seconds") > 0.0);
 }
 

@@ -28,7 +28,7 @@ fn with_torn_markers() -> Cluster {
 fn a_new_standalone_node_refills_its_kiwi() {
     let mut cluster = with_torn_markers();
     cluster.launch(0);
-    ask::<()>(&mut cluster.connect(0), "SET key value").unwrap();
+    cluster.run(0, "SET key value");
     cluster.settle();
     wait_for("the refill", || ask(&mut cluster.kiwi(0).connect(), "EXISTS key").unwrap());
 }
@@ -37,8 +37,8 @@ fn a_new_standalone_node_refills_its_kiwi() {
 #[ignore = "make test-all: fault injection"]
 fn another_node_refuses_that_kiwi() {
     let mut cluster = with_torn_markers();
-    std::fs::remove_dir_all(cluster.nodes[0].dir.join("data")).unwrap();
+    std::fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     cluster.launch(0);
-    wait_for("the refusal", || cluster.log(0).contains("holds the data of another node"));
+    cluster.wait_for_log(0, "holds the data of another node");
     cluster.kill_unless_refused(0, "holds the data of another node");
 }

@@ -10,7 +10,6 @@ mod workload;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::Rng;
-use tests::ask::ask;
 use tests::engine::{self, Engine};
 use tests::history::Writers;
 use tests::power::Loss;
@@ -117,10 +116,10 @@ fn a_new_data_directory_is_durable_before_the_first_reply() {
         let mut site = Site::prepare(&[Engine::Embedded], Scope::AllNodes, 0);
         site.cluster.nodes[0].set("cluster.enabled", is_member);
         site.restart();
-        ask::<()>(&mut site.cluster.connect(0), "SET key value").unwrap();
+        site.cluster.run(0, "SET key value");
         site.power.cut(&mut site.cluster, &[0], Loss::Everything);
         site.restart();
-        assert_eq!(ask::<String>(&mut site.cluster.connect(0), "GET key").unwrap(), "value");
+        assert_eq!(site.cluster.get(0, "key").unwrap(), "value");
     }
 }
 

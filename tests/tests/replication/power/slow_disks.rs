@@ -40,7 +40,6 @@ fn no_acknowledged_write_is_lost_or_duplicated_when_the_power_is_cut() {
     }
     writers.wait_for(100);
     let history = writers.finish();
-    println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
     history.check(&mut cluster.connect(0));
     cluster.assert_equal_digests();
 }

@@ -31,7 +31,6 @@ impl Workload {
         drop(self.stop);
         self.filler.join().unwrap();
         let history = self.writers.finish();
-        println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
         cluster.settle();
         (0..cluster.nodes.len()).for_each(|node| history.check(&mut cluster.connect(node)));
         cluster.assert_equal_digests();

@@ -5,11 +5,12 @@ use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tests::ask::wait_for_some;
 use tests::differential::resp::Frame;
 use tests::kiwi::Kiwi;
 use tests::raw::Client;
 
-use super::{on_each_with, stand_in, wait_for};
+use super::{on_each_with, stand_in};
 
 #[test]
 #[ignore = "make test-all: timing"]
@@ -43,7 +44,7 @@ fn a_pipeline_on_one_connection_is_slow_and_a_hundred_connections_are_fast() {
 fn commands_of_one_batch_take_effect_in_any_order() {
     let server = stand_in(&[]);
     let mut clients: Vec<Client> = (0..20).map(|_| server.raw()).collect();
-    wait_for("a write sent earlier takes effect later", || {
+    wait_for_some("a write sent earlier takes effect later", || {
         for (index, client) in clients.iter_mut().enumerate() {
             client.send(&[b"SET", b"k", index.to_string().as_bytes()]);
         }

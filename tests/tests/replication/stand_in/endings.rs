@@ -4,12 +4,13 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use tests::ask::{wait_for, wait_for_some};
 use tests::cluster::WAIT_TIMEOUT;
 use tests::differential::resp::Frame;
 use tests::engine::Engine;
 use tests::kiwi::Kiwi;
 
-use super::{NO_BATCHING, on_each_with, stand_in, wait_for};
+use super::{NO_BATCHING, on_each_with, stand_in};
 
 #[test]
 fn kill_9_loses_nothing_and_a_power_cut_loses_unsynced_writes() {
@@ -33,7 +34,7 @@ fn kill_9_loses_nothing_and_a_power_cut_loses_unsynced_writes() {
 /// Waits for a journal mark, which is a zero-length record. Writes right after it stay unsynced for a second.
 fn wait_for_mark(server: &Kiwi) {
     let journal = server.data_dir().join("journal");
-    wait_for("a mark", || fs::read(&journal).unwrap().ends_with(&[0; 4]).then_some(()));
+    wait_for("a mark", || fs::read(&journal).unwrap().ends_with(&[0; 4]));
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn kill_9_can_tear_an_hset_that_was_not_answered() {
     on_each_with(&[], &[], |mut server| {
         let pairs: Vec<String> = (0..2000).map(|field| format!("field{field}")).collect();
         let (mut attempt, mut delay) = (0, Duration::from_millis(20));
-        wait_for("some pairs of many", || {
+        wait_for_some("some pairs of many", || {
             attempt += 1;
             let key = format!("h{attempt}");
             let mut args = vec![&b"HSET"[..], key.as_bytes()];
@@ -96,7 +97,7 @@ fn a_command_that_timed_out_takes_effect_later_and_up_to_three_times() {
     let refused = server.raw().ask("Incr n");
     assert!(refused.starts_with("-ERR Incr command timeout after 29.9999"), "{refused}");
     let journal = server.data_dir().join("journal");
-    wait_for("the write", || fs::metadata(&journal).ok().filter(|file| file.len() > 0));
+    wait_for("the write", || fs::metadata(&journal).is_ok_and(|file| file.len() > 0));
     server.kill();
     server.options.clear();
     server.launch();
@@ -113,12 +114,12 @@ fn a_rejected_write_overwrites_a_later_acknowledged_one_unless_it_expires() {
         assert_eq!(client.ask("SET k before"), "+OK");
         server.signal(Signal::SIGUSR2);
         let text = "-ERR communication error in SET: Storage unavailable and no fallback available";
-        wait_for("a refusal", || (client.ask("SET k refused") == text).then_some(()));
+        wait_for("a refusal", || client.ask("SET k refused") == text);
         assert_eq!(client.ask("PING"), "+PONG");
-        wait_for("an end of it", || client.ask("GET k").starts_with('"').then_some(()));
+        wait_for("an end of it", || client.ask("GET k").starts_with('"'));
         client.check(&[("SET k final", "+OK"), ("GET k", "\"final\"")]);
         if lands {
-            wait_for("the refused write", || (client.ask("GET k") == "\"refused\"").then_some(()));
+            wait_for("the refused write", || client.ask("GET k") == "\"refused\"");
         } else {
             std::thread::sleep(Duration::from_secs(1));
             assert_eq!(client.ask("GET k"), "\"final\"");
@@ -143,6 +144,6 @@ fn a_configuration_file_is_read_and_a_port_in_use_leaves_the_process_alive() {
     let mut second = Kiwi::prepare(Engine::StandIn, &dir.path().join("second"));
     second.port = server.port;
     second.spawn();
-    wait_for("it stays", || second.log().contains("stays without listening").then_some(()));
+    wait_for("it stays", || second.log().contains("stays without listening"));
     assert!(second.is_alive());
 }

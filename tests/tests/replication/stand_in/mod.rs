@@ -19,10 +19,6 @@ mod instances;
 mod limits;
 mod replies;
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-use tests::cluster::WAIT_TIMEOUT;
 use tests::engine::{self, Engine};
 use tests::kiwi::Kiwi;
 
@@ -49,15 +45,4 @@ fn on_each_with(lines: &[(&'static str, &str)], options: &[&str], show: impl Fn(
 /// Like [`on_each_with`], with the default configuration and no batching delay.
 fn on_each(show: impl Fn(Kiwi)) {
     on_each_with(&[], &NO_BATCHING, show);
-}
-
-fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        if let Some(found) = found() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "{what}: not in time");
-        sleep(Duration::from_millis(5));
-    }
 }

@@ -2,9 +2,10 @@
 
 use std::io::Read;
 
+use tests::ask::wait_for;
 use tests::differential::resp::Frame;
 
-use super::{NO_BATCHING, on_each, on_each_with, stand_in, wait_for};
+use super::{NO_BATCHING, on_each, on_each_with, stand_in};
 
 #[test]
 fn bytes_that_are_not_utf_8_are_safe_in_get_and_not_in_hget() {
@@ -148,11 +149,11 @@ fn times_and_numbers_differ_from_redis() {
             ("INCRBYFLOAT f 0.2", "\"0.30000000000000004\""),
         ]);
         client.ask("SETEX k 100 v");
-        wait_for("TTL floors", || (client.ask("TTL k") == ":99").then_some(()));
+        wait_for("TTL floors", || client.ask("TTL k") == ":99");
         client.call(&[b"SETRANGE", b"p", b"3", b""]);
         assert_eq!(client.ask("STRLEN p"), ":3");
         client.ask("PSETEX short 30 v");
-        wait_for("a key expires", || (client.ask("GET short") == "null").then_some(()));
+        wait_for("a key expires", || client.ask("GET short") == "null");
     });
 }
 

@@ -18,7 +18,7 @@ fn a_write_whose_encoding_is_around_the_size_of_an_entry_or_of_an_upload_is_appl
     let cluster = nodes::start();
     let mut empty = CommandBuffer::default();
     empty.push(&[b"SET", b"k", b""]);
-    let mut clients = [SHIPPED, SMALL].map(|node| Client::connect(cluster.nodes[node].port));
+    let mut clients = [SHIPPED, SMALL].map(|node| cluster.client(node));
     // Frames and log records add headers, so every size up to 192 bytes below theirs is tried.
     let framed = [16 << 10, 64 << 10].into_iter().flat_map(|size| size - 192..=size + 1);
     for size in around(&[1 << 20, 2 << 20, 3 << 20, 4 << 20]).chain(framed) {

@@ -52,7 +52,7 @@ impl Round {
 
     fn run(self, cluster: &mut Cluster, redis: u16, rng: &mut SmallRng) {
         println!("{self:?}");
-        nodes::lead(cluster, self.leader);
+        cluster.elect(self.leader);
         let (mut ports, stop, began) = (cluster.ports(), AtomicBool::new(false), Instant::now());
         ports.remove(self.victim);
         let mut worker = |port| Worker { port, redis, rng: SmallRng::from_rng(rng), stop: &stop };
@@ -98,7 +98,7 @@ fn unequal_nodes_have_equal_content_and_reply_like_redis() {
 fn a_large_value_is_whole_or_absent_after_a_flush_at_any_moment_of_its_upload() {
     const STEPS: u32 = 20;
     let cluster = nodes::start();
-    let [mut writer, mut flusher] = [SHIPPED; 2].map(|node| Client::connect(cluster.nodes[node].port));
+    let [mut writer, mut flusher] = [SHIPPED; 2].map(|node| cluster.client(node));
     let write = expand("MSET k 1100000^v later 4000000^w");
     let began = Instant::now();
     assert_succeeded(&pipeline(&mut writer, &write));
@@ -122,7 +122,7 @@ fn a_large_value_is_whole_or_absent_after_a_flush_at_any_moment_of_its_upload() 
 fn the_stored_reply_of_a_read_only_script_does_not_depend_on_the_limits_of_each_node() {
     let cluster = nodes::start();
     for (node, reply) in [(SHIPPED, "[+OK, :1]"), (SMALL, "ran for too long")] {
-        let mut client = Client::connect(cluster.nodes[node].port);
+        let mut client = cluster.client(node);
         let session = client.ask("RAFT.SESSION OPEN").replace('"', "");
         client.check(&[("MULTI", "+OK"), ("SET k v", "+QUEUED")]);
         client.call(&[b"EVAL_RO", b"for i = 1, 3e6 do end return 1", b"0"]);

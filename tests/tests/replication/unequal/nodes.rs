@@ -48,27 +48,16 @@ pub(crate) fn start() -> Cluster {
     for (node, name, value) in OWN_SETTINGS {
         cluster.nodes[*node].set(name, value);
     }
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     cluster.settle();
-    lead(&cluster, SHIPPED);
-    ask::<()>(&mut cluster.connect(SHIPPED), "CONFIG SET raft.compare_interval 5s").unwrap();
+    cluster.elect(SHIPPED);
+    cluster.run(SHIPPED, "CONFIG SET raft.compare_interval 5s");
     cluster
-}
-
-/// Makes a node the leader, which decides whether a command is executed speculatively.
-pub(super) fn lead(cluster: &Cluster, node: usize) {
-    let transfer = format!("RAFT.TRANSFER_LEADER {}", cluster.nodes[node].id);
-    // A transfer is refused during a membership change, and while the target lags.
-    wait_for(&transfer, || {
-        cluster.leader() == node || ask::<()>(&mut cluster.connect(node), &transfer).is_ok()
-    });
 }
 
 /// Checks that all nodes have the same content, and that none has needed a repair for that.
 pub(crate) fn assert_equal(cluster: &Cluster) {
-    cluster.settle();
-    cluster.assert_equal_digests();
+    cluster.assert_equal_when_settled();
     for (index, node) in cluster.nodes.iter().enumerate() {
         let log = cluster.log(index);
         let symptom = log.lines().find(|line| SYMPTOMS.iter().any(|symptom| line.contains(symptom)));
@@ -105,8 +94,7 @@ impl Fault {
             }
             Self::Crash => {
                 pause(1500);
-                cluster.kill(victim);
-                cluster.launch(victim);
+                cluster.crash_and_restart(victim);
             }
             Self::Absence => {
                 cluster.stop(victim);

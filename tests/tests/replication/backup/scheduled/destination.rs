@@ -28,7 +28,7 @@ fn write_during_outage(archive: &Archive, nodes: usize) -> (Cluster, [(u64, Stri
     for _ in 0..20 {
         let _: u64 = ask(&mut connection, "INCR during").unwrap();
     }
-    let during = super::super::digest(&cluster, 0);
+    let during = cluster.digest(0);
     let () = ask(&mut connection, "SET one more").unwrap();
     cluster.settle();
     for node in 0..nodes {
@@ -92,7 +92,7 @@ fn the_log_is_archived_while_the_first_backup_is_stored() {
     let log = timeline(&mut connection).join("log");
     for key in 1..=3 {
         redis::cmd("SET").arg(key).arg(tests::seed::noise(1200 << 10)).exec(&mut connection).unwrap();
-        points.push(super::super::digest(&cluster, 0));
+        points.push(cluster.digest(0));
         let _: u64 = ask(&mut connection, "RAFT.SNAPSHOT CREATE").unwrap();
         wait_for("the archived log", || tests::disk_use::size_of_all(&log) >= key << 20);
     }
@@ -155,8 +155,7 @@ fn retention_deletes_only_our_files_that_no_kept_backup_needs() {
 fn a_test_restore_finds_a_damaged_backup() {
     tests::engine::on_each(|engine| {
         let archive = Archive::new().with("verify_interval", "1s");
-        let mut cluster = Cluster::prepare(&[engine], &archive.settings(&[])).with_http();
-        cluster.launch_all();
+        let cluster = Cluster::prepare(&[engine], &archive.settings(&[])).with_http().formed();
         wait_for("a test restore", || metric(&cluster, 0, "last_verified_timestamp_seconds") > 1e9);
         let is_failing = || {
             ask::<String>(&mut cluster.connect(0), "RAFT.STATUS CONDITIONS")

@@ -1,17 +1,18 @@
 //! The manual's drill: a mistaken `FLUSHALL` is undone, and every write before it is kept.
 
 use tests::ask::{ask, wait_for};
+use tests::cli::stderr;
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
 use super::super::{check_filled, fill, restore_all};
-use super::{Archive, alone, assert_restores, files, info, stderr_of, wait_for_backup, wait_until_archived};
+use super::{Archive, alone, assert_restores, files, info, wait_for_backup, wait_until_archived};
 
 /// The position and the time of the first archived command that contains a text.
 fn find(archive: &Archive, text: &str) -> (String, String) {
     let output = archive.run(&format!("archive log --grep {text}"));
-    assert!(output.status.success() && output.stderr.is_empty(), "{}", stderr_of(&output));
+    assert!(output.status.success() && output.stderr.is_empty(), "{}", stderr(&output));
     let lines = String::from_utf8(output.stdout).unwrap();
     // A retry after a change of leader is listed again.
     let words: Vec<&str> = lines.lines().next().expect(text).split(' ').collect();
@@ -134,7 +135,7 @@ fn an_export_stops_at_a_time_and_never_passes_a_missing_or_corrupt_file() {
         error.contains("has a gap") && error.contains(&format!("to {} are missing", last_of(&second))),
         "{error}"
     );
-    assert!(stderr_of(&archive.run("archive log")).contains("has a gap"));
+    assert!(stderr(&archive.run("archive log")).contains("has a gap"));
     assert_restores(&archive, "", &states[0]);
 }
 

@@ -11,9 +11,10 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 use tests::ask::{ask, wait_for};
+use tests::cli::{json, stderr};
 use tests::cluster::{Cluster, binary};
 
-use super::{alone, said, stderr_of};
+use super::alone;
 
 /// The `[backup]` section of a test, and a directory for its files.
 struct Archive {
@@ -63,12 +64,12 @@ impl Archive {
 
     /// The timelines.
     fn list(&self) -> Vec<Value> {
-        said(&self.run("archive list --json")).as_array().unwrap().clone()
+        json(self.run("archive list --json")).as_array().unwrap().clone()
     }
 
     /// The file that an export writes, and its report.
     fn export(&self, options: &str) -> (PathBuf, Value) {
-        let report = said(&self.run(&format!("archive export exported --force --json {options}")));
+        let report = json(self.run(&format!("archive export exported --force --json {options}")));
         (self.dir.path().join("exported"), report)
     }
 
@@ -78,7 +79,7 @@ impl Archive {
         let output = self.run(&format!("archive export refused {options}"));
         assert!(!output.status.success(), "{options}");
         assert_eq!(files(self.dir.path()), before);
-        stderr_of(&output)
+        stderr(&output)
     }
 }
 
@@ -109,7 +110,7 @@ fn wait_for_backup(connection: &mut redis::Connection) {
 fn wait_until_archived(cluster: &Cluster, node: usize) -> (u64, String) {
     let mut connection = cluster.connect(node);
     let _: u64 = ask(&mut connection, "DBSIZE").unwrap();
-    let (index, digest) = super::digest(cluster, node);
+    let (index, digest) = cluster.digest(node);
     wait_for("the log to be archived", || {
         number(&mut connection, "archived_index") >= index && info(&mut connection, "last_error").is_empty()
     });
@@ -133,26 +134,23 @@ fn a_node_without_a_quorum_gives_a_backup_only_on_request_and_marks_it() {
     let take = |cluster: &Cluster, flags: &[&str]| {
         super::backup_command(cluster, 0, &file).arg("--force").args(flags).output().unwrap()
     };
-    let healthy = said(&take(&cluster, &["--without-quorum"]));
+    let healthy = json(take(&cluster, &["--without-quorum"]));
     assert_eq!(healthy["without_quorum"], false);
 
     cluster.kill(1);
     cluster.kill(2);
     assert!(!take(&cluster, &[]).status.success());
-    let marked = said(&take(&cluster, &["--without-quorum"]));
+    let marked = json(take(&cluster, &["--without-quorum"]));
     assert_eq!(marked["without_quorum"], true);
     assert!(marked["index"].as_u64() >= healthy["index"].as_u64());
-    assert_eq!(said(&super::inspect(&file))["without_quorum"], true);
+    assert_eq!(json(super::inspect(&file))["without_quorum"], true);
 
     let mut restored = Cluster::prepare_beside_others(&[tests::engine::Engine::Embedded], &[]);
     let output = super::restore(&restored, 0, &file);
-    assert!(
-        output.status.success() && stderr_of(&output).contains("was taken without a quorum"),
-        "{output:?}"
-    );
+    assert!(output.status.success() && stderr(&output).contains("was taken without a quorum"), "{output:?}");
     restored.launch_all();
-    assert_eq!(ask::<String>(&mut restored.connect(0), "GET k").unwrap(), "v");
-    assert_eq!(super::backup(&restored, 0, &restored.dir().join("next"))["without_quorum"], false);
+    assert_eq!(restored.get(0, "k").unwrap(), "v");
+    assert_eq!(restored.backup(0, &restored.dir().join("next"))["without_quorum"], false);
 }
 
 #[test]
@@ -173,7 +171,7 @@ fn wrong_settings_are_refused_by_name_and_without_their_secrets() {
         (Archive::new().with("passphrase_file", "absent"), "backup.passphrase_file"),
     ] {
         let output = archive.run("check");
-        let error = stderr_of(&output);
+        let error = stderr(&output);
         assert_eq!(output.status.code(), Some(64), "{error}");
         assert!(error.contains(wanted) && !error.contains("hunter2"), "{wanted}: {error}");
     }

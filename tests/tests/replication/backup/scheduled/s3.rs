@@ -11,11 +11,12 @@ use nix::unistd::Pid;
 use rand::RngCore;
 use tempfile::TempDir;
 use tests::ask::{ask, wait_for};
+use tests::cli::stderr;
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::ports;
 
-use super::{Archive, assert_restores, info, number, stderr_of, wait_for_backup, wait_until_archived};
+use super::{Archive, assert_restores, info, number, wait_for_backup, wait_until_archived};
 
 const KEY_ID: &str = "AKIDOFTHETESTS";
 const SECRET: &str = "the-secret-key-of-the-tests";
@@ -60,7 +61,7 @@ fn a_server_that_hangs_or_refuses_stalls_no_write_and_reveals_no_credentials() {
     assert!(
         all.contains("backup_last_success_time:0\r\n") && options.contains(&"backup.s3_region".to_owned())
     );
-    let listing = stderr_of(&archive.run("archive list"));
+    let listing = stderr(&archive.run("archive list"));
     cluster.stop(0);
     assert!(listing.contains("AccessDenied") && cluster.log(0).contains("AccessDenied"));
     for text in [all, options.join(" "), listing, cluster.log(0)] {
@@ -134,7 +135,7 @@ fn a_flushall_is_undone_from_seaweedfs() {
     let seaweed = Seaweed::start();
     super::drill::undo_flushall(&bucket(seaweed.port), Embedded);
     let wrong = bucket(seaweed.port).with("s3_secret_access_key", "another");
-    assert!(stderr_of(&wrong.run("archive list")).contains("SignatureDoesNotMatch"));
+    assert!(stderr(&wrong.run("archive list")).contains("SignatureDoesNotMatch"));
 }
 
 #[test]

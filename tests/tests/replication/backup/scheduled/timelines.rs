@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use tests::ask::{ask, connect, wait_for};
+use tests::ask::{ask, connect, wait_for, wait_for_some};
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::solo::Solo;
@@ -14,17 +14,15 @@ use super::{Archive, alone, assert_restores, info, number, wait_for_backup, wait
 fn a_restart_continues_the_timeline_and_a_rolled_back_or_recreated_cluster_begins_another() {
     let archive = Archive::new();
     let mut cluster = Cluster::prepare(&[Embedded], &archive.settings(&[]));
-    let (data, copy) = (cluster.nodes[0].dir.join("data"), cluster.dir().join("copy"));
+    let (data, copy) = (cluster.data_dir(0), cluster.dir().join("copy"));
     let mut live = |value: &str| {
         cluster.launch_all();
         let mut connection = cluster.connect(0);
         let () = ask(&mut connection, &format!("SET k {value}")).unwrap();
         wait_for_backup(&mut connection);
         let state = wait_until_archived(&cluster, 0);
-        let mut timeline = String::new();
-        wait_for("the timeline", || {
-            timeline = info(&mut connection, "timeline");
-            !timeline.is_empty()
+        let timeline = wait_for_some("the timeline", || {
+            Some(info(&mut connection, "timeline")).filter(|id| !id.is_empty())
         });
         cluster.stop(0);
         (timeline, state)

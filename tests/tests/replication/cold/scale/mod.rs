@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use raft::status::MemberStatus;
 use tests::ask::ask;
-use tests::cluster::{Cluster, binary};
+use tests::cluster::Cluster;
 use tests::disk_use::size_of_all;
 use tests::engine::{self, Engine};
 use tests::process::{self, compaction_bytes, file_bytes};
 
 use self::memory::Cgroups;
 use self::workload::{Clients, KEY_BYTES, Seen};
-use crate::partial_faults::{data_dir, wait_until_replaced};
+use crate::partial_faults::wait_until_replaced;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 const LOADERS: u64 = 3;
@@ -36,8 +36,7 @@ fn operate(engine: Engine, megabytes: u64) {
     let mut cluster =
         Cluster::prepare(&[engine; 3], &[("raft.compare_interval", "0s")]).with_shipped_config("");
     cluster.nodes.iter_mut().for_each(|node| cgroups.confine(node));
-    cluster.launch_all();
-    cluster.wait_for_newest_version();
+    cluster.form();
     println!("{megabytes} MB in {keys} keys");
     step(&mut cluster, None, "load", |cluster| load(cluster, keys));
     measure_snapshot(&cluster, keys);
@@ -70,7 +69,7 @@ fn step(cluster: &mut Cluster, clients: Option<&Clients>, name: &str, work: impl
         wait(99),
         wait(100),
         of_nodes(&|node| process::memory(cluster.pid(node), "VmHWM").expect("the node runs")),
-        of_nodes(&|node| size_of_all(&data_dir(cluster, node))),
+        of_nodes(&|node| size_of_all(&cluster.data_dir(node))),
     );
 }
 
@@ -158,7 +157,7 @@ fn measure_snapshot(cluster: &Cluster, keys: u64) {
 fn kill_leader(cluster: &mut Cluster) {
     let leader = cluster.leader();
     cluster.kill(leader);
-    ask::<()>(&mut cluster.connect(cluster.leader()), "DEL nothing").unwrap();
+    cluster.run(cluster.leader(), "DEL nothing");
     cluster.launch(leader);
     catch_up(cluster, leader);
 }
@@ -169,7 +168,7 @@ fn copy_files(cluster: &mut Cluster) {
     let script =
         r#"cp -rl "$1"/snapshots/*.checkpoint "$2" && cp -r --reflink=never "$2" "$3" && sync "$3"/*"#;
     let (mut shell, began) = (Command::new("sh"), Instant::now());
-    shell.args(["-c", script, "sh"]).args([&data_dir(cluster, leader), &links, &copy]);
+    shell.args(["-c", script, "sh"]).args([&cluster.data_dir(leader), &links, &copy]);
     assert!(shell.status().unwrap().success());
     println!("  {} MiB in {:.1?}", size_of_all(&copy) >> 20, began.elapsed());
     [links, copy].iter().for_each(|path| fs::remove_dir_all(path).unwrap());
@@ -180,7 +179,7 @@ fn replace_node(cluster: &mut Cluster) {
     let leader = cluster.leader();
     let node = (leader + 1) % 3;
     cluster.kill(node);
-    fs::remove_dir_all(data_dir(cluster, node)).unwrap();
+    fs::remove_dir_all(cluster.data_dir(node)).unwrap();
     if let Some(kiwi) = &mut cluster.nodes[node].kiwi {
         kiwi.kill();
         fs::remove_dir_all(kiwi.data_dir()).unwrap();
@@ -202,17 +201,15 @@ fn replace_node(cluster: &mut Cluster) {
 }
 
 fn back_up(cluster: &mut Cluster) {
-    let (from, file) =
-        (format!("127.0.0.1:{}", cluster.nodes[cluster.leader()].port), cluster.dir().join("backup"));
-    let output = Command::new(binary()).args(["backup", "--from", &from]).arg(&file).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    let file = cluster.dir().join("backup");
+    cluster.backup(cluster.leader(), &file);
     println!("  {} MiB", file.metadata().unwrap().len() >> 20);
     fs::remove_file(file).unwrap();
 }
 
 /// A difference fails the test when the cluster is dropped.
 fn compare(cluster: &mut Cluster) {
-    ask::<()>(&mut cluster.connect(0), "CONFIG SET raft.compare_interval 1s").unwrap();
+    cluster.run(0, "CONFIG SET raft.compare_interval 1s");
     for node in 0..3 {
         wait_long(cluster, "the comparison", || {
             sleep(Duration::from_millis(500));

@@ -9,9 +9,7 @@ use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 
 use super::{assert_converged, evidence, plant, start, wait_for_pass, write};
-use crate::partial_faults::{
-    data_dir, elect, get, run, wait_for_alarm, wait_for_repairs, wait_until_replaced,
-};
+use crate::partial_faults::{wait_for_alarm, wait_for_repairs, wait_until_replaced};
 
 const SETTINGS: [(&str, &str); 2] = [("raft.compare_interval", "0s"), ("raft.keep_entries", "0")];
 const WRONG: usize = 0;
@@ -21,20 +19,20 @@ const COPY: usize = 2;
 fn purge(cluster: &Cluster, index: usize) {
     let at = write(cluster, &[]);
     cluster.settle();
-    run(cluster, index, "SAVE");
+    cluster.run(index, "SAVE");
     wait_for("the purge", || cluster.status(index).unwrap().purged >= at);
 }
 
 /// Makes a node catch up from the snapshot of another.
 fn send_snapshot(cluster: &mut Cluster, from: usize, to: usize) {
-    elect(cluster, from);
+    cluster.elect(from);
     cluster.stop(to);
     purge(cluster, from);
     cluster.launch(to);
 }
 
 fn rebuild(cluster: &Cluster, from: usize, to: usize) {
-    run(cluster, to, &format!("RAFT.NODE REBUILD {}", cluster.nodes[from].id));
+    cluster.run(to, &format!("RAFT.NODE REBUILD {}", cluster.nodes[from].id));
     wait_for_repairs(cluster, to, 1);
 }
 
@@ -45,23 +43,22 @@ fn assert_disputed(engine: Engine, copy: impl FnOnce(&mut Cluster)) -> Cluster {
     plant(&mut cluster, WRONG, at, &["SET k wrong"]);
     copy(&mut cluster);
     cluster.settle();
-    cluster.kill(COPY);
-    cluster.launch(COPY);
+    cluster.crash_and_restart(COPY);
     cluster.leader();
     let assert_kept = || {
         assert!(evidence(&cluster, RIGHT).is_empty(), "the right node was outvoted");
         assert_eq!(
-            [WRONG, RIGHT, COPY].map(|index| get(&cluster, index, "k").unwrap()),
+            [WRONG, RIGHT, COPY].map(|index| cluster.get(index, "k").unwrap()),
             ["wrong", "right", "wrong"]
         );
     };
     assert_kept();
-    run(&cluster, RIGHT, "EVAL redis.call('SET','derived',redis.call('GET','k')) 0");
-    wait_for("a verdict", || cluster.log(RIGHT).contains("different"));
+    cluster.run(RIGHT, "EVAL redis.call('SET','derived',redis.call('GET','k')) 0");
+    cluster.wait_for_log(RIGHT, "different");
     // Long enough for another comparison of the effects.
     sleep(Duration::from_millis(1200));
     assert_kept();
-    run(&cluster, WRONG, "CONFIG SET raft.compare_interval 1s");
+    cluster.run(WRONG, "CONFIG SET raft.compare_interval 1s");
     (0..2).for_each(|_| wait_for_pass(&cluster, RIGHT));
     assert_kept();
     for index in 0..3 {
@@ -78,7 +75,7 @@ fn a_leader_and_its_snapshot_outvote_no_node() {
         rebuild(&cluster, RIGHT, COPY);
         wait_for_repairs(&cluster, WRONG, 1);
         assert_converged(&cluster);
-        assert_eq!(get(&cluster, WRONG, "k").unwrap(), "right");
+        assert_eq!(cluster.get(WRONG, "k").unwrap(), "right");
     });
 }
 
@@ -95,10 +92,10 @@ fn a_rebuilt_node_and_its_own_copy_outvote_no_node() {
 #[ignore = "make test-all: fault injection"]
 fn a_replacement_member_is_no_witness() {
     assert_disputed(Engine::Embedded, |cluster| {
-        elect(cluster, WRONG);
+        cluster.elect(WRONG);
         purge(cluster, WRONG);
         cluster.kill(COPY);
-        fs::remove_dir_all(data_dir(cluster, COPY)).unwrap();
+        fs::remove_dir_all(cluster.data_dir(COPY)).unwrap();
         cluster.launch(COPY);
         wait_until_replaced(cluster, COPY);
     });
@@ -111,7 +108,7 @@ fn a_node_that_fetches_a_snapshot_at_its_start_is_no_witness() {
         purge(cluster, COPY);
         cluster.stop(COPY);
         for lost in ["data", "snapshots"] {
-            fs::remove_dir_all(data_dir(cluster, COPY).join(lost)).unwrap();
+            fs::remove_dir_all(cluster.data_dir(COPY).join(lost)).unwrap();
         }
         cluster.launch(COPY);
     });
@@ -124,11 +121,11 @@ fn a_copy_is_a_witness_once_a_pass_has_confirmed_it() {
     let at = write(&cluster, &["SET k right"]);
     send_snapshot(&mut cluster, RIGHT, COPY);
     cluster.settle();
-    let marker = data_dir(&cluster, COPY).join("copied");
+    let marker = cluster.data_dir(COPY).join("copied");
     assert!(marker.exists());
-    run(&cluster, RIGHT, "CONFIG SET raft.compare_interval 1s");
+    cluster.run(RIGHT, "CONFIG SET raft.compare_interval 1s");
     wait_for("the confirmation", || !marker.exists());
     plant(&mut cluster, WRONG, at, &["SET k wrong"]);
     wait_for_repairs(&cluster, WRONG, 1);
-    assert_eq!(get(&cluster, WRONG, "k").unwrap(), "right");
+    assert_eq!(cluster.get(WRONG, "k").unwrap(), "right");
 }

@@ -7,10 +7,9 @@ use tests::ask::{ask, text_of, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::http;
-use tests::raw::Client;
 
 use super::{assert_converged, evidence, plant, start, wait_for_pass, write};
-use crate::partial_faults::{get, run, wait_for_alarm, wait_for_no_alarm};
+use crate::partial_faults::{wait_for_alarm, wait_for_no_alarm};
 
 const KEYS: &str = "/cluster/divergence";
 
@@ -24,25 +23,24 @@ fn deleting_the_named_keys_ends_a_dispute_that_has_spread_to_internal_keys() {
         // Each of the derived keys changes on only one node.
         let script =
             "EVAL if(redis.call('GET','k'))then\tredis.call('SET','time',redis.call('TIME')[1])end 0";
-        run(&cluster, 0, script);
-        let mut watcher = Client::connect(cluster.nodes[0].port);
+        cluster.run(0, script);
+        let mut watcher = cluster.client(0);
         watcher.check(&[("WATCH k", "+OK")]);
-        run(&cluster, 0, "CONFIG SET raft.compare_interval 1s");
+        cluster.run(0, "CONFIG SET raft.compare_interval 1s");
         (0..2).for_each(|_| wait_for_pass(&cluster, 0));
         let alarm = wait_for_alarm(&cluster, 0, 0, "diverged");
-        run(&cluster, 0, "DEL k time");
+        cluster.run(0, "DEL k time");
         (0..2).for_each(|index| wait_for_no_alarm(&cluster, index));
         assert!(alarm.contains("differing keys (2)"), "{alarm}");
         assert_eq!(http::get(cluster.http(0), KEYS).json()["keys"], serde_json::json!([]));
         // A new registration must not get the token of the old one.
         for line in ["SET k 2", script, "DEL k", "WATCH k"] {
-            run(&cluster, 0, line);
+            cluster.run(0, line);
         }
         watcher.check(&[("MULTI", "+OK"), ("SET executed 1", "+QUEUED")]);
         watcher.ask("EXEC");
-        assert_eq!(get(&cluster, 0, "executed"), None);
-        cluster.settle();
-        cluster.assert_equal_digests();
+        assert_eq!(cluster.get(0, "executed"), None);
+        cluster.assert_equal_when_settled();
         assert!((0..2).all(|index| evidence(&cluster, index).is_empty()));
     });
 }
@@ -53,7 +51,7 @@ fn a_cycle_of_simultaneous_rebuilds_is_broken() {
     for length in [2, 3] {
         // The latency makes the requests overlap.
         let cluster = Cluster::start_distant(&[Engine::Embedded; 3], &[], Duration::from_millis(30));
-        run(&cluster, 0, "SET k 1");
+        cluster.run(0, "SET k 1");
         let connections: Vec<_> = (0..length).map(|index| cluster.connect(index)).collect();
         let request = |(mut connection, id): (_, usize)| {
             thread::spawn(move || {
@@ -66,7 +64,7 @@ fn a_cycle_of_simultaneous_rebuilds_is_broken() {
         assert!((1..length).contains(&refusals.len()), "{refusals:?}");
         assert!(refusals.iter().all(|error| text_of(error).contains("being rebuilt itself")), "{refusals:?}");
         assert_converged(&cluster);
-        assert!((0..3).all(|index| get(&cluster, index, "k").is_some()));
+        assert!((0..3).all(|index| cluster.get(index, "k").is_some()));
     }
 }
 
@@ -94,8 +92,8 @@ fn the_names_of_differing_keys_need_credentials() {
     assert!(cluster.log(0).contains(NAME) && http::get(address, KEYS).body.contains(NAME));
     assert_eq!(http::call(address, "GET", KEYS, &[("Origin", "http://other.example")], "").status, 403);
 
-    run(&cluster, 0, "ACL SETUSER viewer on >pw +info +raft.status");
-    run(&cluster, 0, "ACL SETUSER default >secret");
+    cluster.run(0, "ACL SETUSER viewer on >pw +info +raft.status");
+    cluster.run(0, "ACL SETUSER default >secret");
     assert_eq!(http::get(address, KEYS).status, 401);
     let viewer = "Basic dmlld2VyOnB3";
     for (credentials, status) in [("Bearer wrong", 401), (viewer, 403), ("Bearer secret", 200)] {

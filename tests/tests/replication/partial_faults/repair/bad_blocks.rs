@@ -9,7 +9,7 @@ use tests::engine::{self, Engine};
 
 use super::{Filled, KEYS};
 use crate::partial_faults::corruption::largest;
-use crate::partial_faults::{data_dir, run, wait_for_repairs};
+use crate::partial_faults::wait_for_repairs;
 
 impl Filled {
     /// Breaks a data block of the largest SST file.
@@ -43,7 +43,7 @@ fn a_read_a_scrub_and_a_write_each_start_the_repair() {
         filled.assert_repaired(1);
 
         let _scrubbed = filled.break_block(2);
-        run(&filled.cluster, 2, "CONFIG SET raft.scrub_interval 1s");
+        filled.cluster.run(2, "CONFIG SET raft.scrub_interval 1s");
         filled.assert_repaired(2);
         filled.assert_sound();
     });
@@ -61,7 +61,7 @@ fn a_compaction_starts_the_repair() {
         filled.cluster.settle();
         let status = filled.cluster.status(1).unwrap();
         assert!(status.storage.ok);
-        run(&filled.cluster, 1, "BGSAVE");
+        filled.cluster.run(1, "BGSAVE");
         wait_for("the flush", || filled.cluster.status(1).unwrap().snapshot >= status.applied);
     }
     filled.assert_repaired(1);
@@ -74,16 +74,16 @@ fn a_dump_starts_the_repair_and_an_unreadable_dump_is_recreated() {
     engine::on_each_kiwi(|engine| {
         let filled = Filled::start(engine, &[]).cold();
         let cluster = &filled.cluster;
-        run(cluster, 0, "SET unsaved yes");
+        cluster.run(0, "SET unsaved yes");
         cluster.settle();
         let _block = filled.break_block(1);
-        run(cluster, 1, "BGSAVE");
+        cluster.run(1, "BGSAVE");
         filled.assert_repaired(1);
 
-        let (path, size) = largest(&data_dir(cluster, 2).join("snapshots"), "snap");
+        let (path, size) = largest(&cluster.data_dir(2).join("snapshots"), "snap");
         let _dump = filled.disks[2].break_block(&path, size / 2);
-        run(cluster, 2, "CONFIG SET raft.scrub_interval 1s");
-        wait_for("the scrub", || cluster.log(2).contains("a block is unreadable"));
+        cluster.run(2, "CONFIG SET raft.scrub_interval 1s");
+        cluster.wait_for_log(2, "a block is unreadable");
         filled.assert_sound();
     });
 }
@@ -115,7 +115,7 @@ fn a_passing_fault_of_all_disks_needs_no_sound_peer() {
         let _blocks = [0, 1, 2].map(|index| filled.break_block(index));
         // Every node fails to apply this entry, so none can reply.
         let script = format!("for key = 0, {KEYS} - 1 do redis.call('APPEND', key, '+') end");
-        let mut client = tests::raw::Client::connect(filled.cluster.nodes[0].port);
+        let mut client = filled.cluster.client(0);
         client.send(&[b"EVAL", script.as_bytes(), b"0"]);
         filled.values.iter_mut().for_each(|value| value.push(b'+'));
         for index in 0..3 {
