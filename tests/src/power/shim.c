@@ -4,6 +4,7 @@
 #define _GNU_SOURCE
 #undef _FORTIFY_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
@@ -149,6 +150,19 @@ ssize_t pwrite(int file, const void *bytes, size_t count, off_t at)
 ssize_t write(int file, const void *bytes, size_t count)
 {
     return pwrite(file, bytes, count, -1);
+}
+
+/* Copies inside the kernel cannot be recorded. Their callers fall back to `write`. */
+ssize_t copy_file_range(int from, off64_t *from_at, int to, off64_t *to_at, size_t count, unsigned flags)
+{
+    errno = ENOSYS;
+    return -1;
+}
+
+ssize_t sendfile64(int to, int from, off64_t *from_at, size_t count)
+{
+    errno = ENOSYS;
+    return -1;
 }
 
 int ftruncate(int file, off_t length)
