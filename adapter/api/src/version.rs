@@ -18,3 +18,13 @@ pub const CURRENT: u16 = 8;
 
 /// The commands of a script are charged only by the meter of commands.
 pub const WITH_SINGLE_METER: u16 = 8;
+/// The picks of `SPOP` with a count are independent of each other.
+pub const WITH_INDEPENDENT_POPS: u16 = 8;
+/// `XREADGROUP` returns a consumer's whole history.
+pub const WITH_WHOLE_HISTORY: u16 = 8;
+/// `OBJECT IDLETIME` is an error instead of 0.
+pub const WITH_UNKNOWN_IDLE_TIME: u16 = 8;
+/// `VSIM … FILTER` reads strings that are not Unicode, such as those with half a surrogate pair.
+pub const WITH_BINARY_ATTRIBUTES: u16 = 8;
+/// In a log entry too, `KEYS`, `SCAN` and `RANDOMKEY` find only the keys of their user.
+pub const WITH_OWN_KEYS: u16 = 8;

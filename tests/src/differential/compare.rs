@@ -50,9 +50,7 @@ pub fn rule(call: &Call) -> Rule {
         (b"hscan" | b"zscan", _) => Rule::ScanPairs,
         (b"ttl" | b"expiretime", _) => Rule::About(2),
         (b"pttl" | b"pexpiretime", _) => Rule::About(2000),
-        (b"object", b"encoding" | b"refcount" | b"idletime") | (b"memory", b"usage") | (b"randomkey", _) => {
-            Rule::Shape
-        }
+        (b"object", b"encoding" | b"refcount") | (b"memory", b"usage") | (b"randomkey", _) => Rule::Shape,
         (b"spop" | b"srandmember" | b"hrandfield" | b"zrandmember", _) => Rule::Random,
         (b"dump", _) => Rule::Payload,
         (b"zrank" | b"zrevrank", _) if call.len() > 3 => Rule::Newer,

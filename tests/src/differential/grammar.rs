@@ -60,7 +60,7 @@ pub const RULES: &[&str] = &[
     "keys $p",
     "move $k ( 0 | 1 | abc )",
     "swapdb ( 0 | 1 | abc ) ( 0 | 1 | abc )",
-    "object ( encoding | freq | idletime | refcount ) $k",
+    "object ( encoding | freq | refcount ) $k",
     "object ( help | nonsense )",
     "persist $k",
     "pexpire $k $ms [ ( nx | xx | gt | lt ) ]",

@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 
 pub use permission::{Called, Denied};
 pub use rules::check_name;
-use selector::Selector;
+use selector::{Access, Selector};
 
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
@@ -71,6 +71,24 @@ impl User {
         user
     }
 
+    /// Replaces all passwords, as `requirepass` does. An empty password means `nopass`.
+    pub fn set_password(&mut self, password: &[u8]) -> Outcome<()> {
+        match password {
+            [] => self.set(&[b"nopass"]),
+            _ => self.set(&[b"resetpass", &[b">", password].concat()]),
+        }
+    }
+
+    /// Whether the user has any access to a key, and so may learn its name.
+    pub fn sees(&self, key: &[u8]) -> bool {
+        self.selectors.iter().any(|selector| selector.allows_key(key, Access::default()))
+    }
+
+    /// Whether the user may learn the name of every key.
+    pub fn sees_all_keys(&self) -> bool {
+        self.selectors.iter().any(Selector::reads_all_keys)
+    }
+
     /// Whether `password` authenticates this user.
     pub fn is(&self, password: &[u8]) -> bool {
         if !self.is_on || self.has_no_password {
@@ -83,7 +101,7 @@ impl User {
     }
 
     /// Whether the user has all permissions, including those for future commands.
-    pub(crate) fn may_do_everything(&self) -> bool {
+    pub fn may_do_everything(&self) -> bool {
         self.selectors.iter().any(Selector::is_everything)
     }
 

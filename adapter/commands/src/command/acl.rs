@@ -19,6 +19,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::attribution::BY;
+use super::generic::OWN;
 use super::scripting::SCRIPT;
 use super::wrappers;
 use super::{
@@ -248,6 +249,11 @@ fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
     }
     if args.first().is_some_and(|name| *name == SCRIPT.as_bytes()) {
         return Err(legacy::worded(PERMISSIONS_CHANGED, version));
+    }
+    if args.first().is_some_and(|name| *name == OWN.as_bytes()) {
+        return Err(Stop::text(
+            "NOPERM the user's permissions changed while the command was in flight; it can be retried",
+        ));
     }
     let spec = resolve(args)?;
     let parent =

@@ -23,6 +23,8 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
+use adapter_api::version::WITH_OWN_KEYS;
+
 use crate::command::server::WITH_MIGRATE;
 use crate::command::{Flags, Group, Keys, Spec, WriteFn};
 
@@ -30,6 +32,8 @@ pub use databases::number_of_database;
 pub(crate) use databases::{check_databases, clear_client_databases};
 pub(crate) use expire::Condition;
 pub(super) use migrate::keys as keys_of_migrate;
+pub(in crate::command) use names::find_own;
+pub use names::{OWN, shows_foreign_keys};
 pub use object::NO_LFU;
 pub(crate) use rdb::functions as function_payload;
 pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};
@@ -162,6 +166,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .keys(Keys::None)
         .doc("1.0.0", "Returns a random key name from the database.")
         .tips("request_policy:all_shards response_policy:special nondeterministic_output"),
+    Spec::read(OWN, -3, G, names::own).keys(Keys::None).brought_by(WITH_OWN_KEYS).with(
+        SLOW.or(Flags::INTERNAL),
+        "7.2.0",
+        "That of the command",
+        "Finds only the keys of a user.",
+    ),
     Spec::write("expire", -3, G, expire::expire)
         .with(FAST, "1.0.0", "O(1)", "Sets the expiration time of a key in seconds.")
         .syntax("key seconds [condition(NX | XX | GT | LT)@7.0.0]")

@@ -9,7 +9,7 @@ use adapter_api::keyspace::order::{
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
 
 use super::rdb::listpack;
-use crate::command::{Call, arg};
+use crate::command::{Call, arg, legacy};
 
 /// The reply to `OBJECT FREQ` for a key that exists. A server that counts accesses replaces it.
 pub const NO_LFU: Stop = Stop::text(
@@ -55,9 +55,13 @@ pub(super) fn freq(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     }
 }
 
-/// `OBJECT IDLETIME key`: always 0, because access times are not stored.
+/// `OBJECT IDLETIME key`: access times are not stored. Redis answers likewise under an LFU policy.
 pub(super) fn idletime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    Ok(keyspace.meta(call.arg(2))?.map_or(Reply::Null, |_| Reply::Integer(0)))
+    match keyspace.meta(call.arg(2))? {
+        Some(_) if legacy::has_zero_idle_time(keyspace) => Ok(Reply::Integer(0)),
+        Some(_) => Err(Stop::text("ERR idle time not tracked: this server stores no access times")),
+        None => Ok(Reply::Null),
+    }
 }
 
 /// `OBJECT REFCOUNT key`: values are not shared.
@@ -152,10 +156,21 @@ fn go_on_if(condition: bool) -> Flow {
 
 #[cfg(test)]
 mod tests {
+    use adapter_api::KeyspaceMut;
+    use adapter_api::version::WITH_UNKNOWN_IDLE_TIME;
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
     use crate::transcript::run;
+
+    #[test]
+    fn an_unknown_idle_time_is_an_error() {
+        let mut keyspace = MemoryKeyspace::new(1);
+        run(&mut keyspace, "SET k v");
+        assert!(run(&mut keyspace, "OBJECT IDLETIME k").starts_with("-ERR idle time not tracked"));
+        keyspace.set_cluster_version(WITH_UNKNOWN_IDLE_TIME - 1);
+        assert_eq!(run(&mut keyspace, "OBJECT IDLETIME k"), ":0");
+    }
 
     #[test]
     fn the_encoding_changes_above_each_length_limit() {

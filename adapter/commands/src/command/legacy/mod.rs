@@ -3,11 +3,13 @@
 //! | Module | Contents |
 //! |---|---|
 //! | here | one predicate for each small difference; all are false at the current version |
+//! | [`clustered_pops`] | the picks of `SPOP` that shared a seek |
 //! | [`errors`] | the earlier wording of errors |
 //! | [`payloads`] | the RDB payloads that `RESTORE` accepted |
 //! | [`scripts`] | the calls, the cache and the Lua prices of older scripts |
 //! | [`script_meter`] | the second meter of scripts |
 
+pub(super) mod clustered_pops;
 mod errors;
 pub(super) mod payloads;
 #[cfg(test)]
@@ -101,9 +103,24 @@ pub(super) fn parses_all_attributes(version: u16) -> bool {
     version < version::WITH_LAZY_ATTRIBUTES
 }
 
-/// `SPOP` seeks once for each member.
-pub(super) fn pops_singly(keyspace: &dyn Keyspace) -> bool {
-    keyspace.cluster_version() < version::WITH_CLUSTERED_POPS
+/// `VSIM … FILTER` finds nothing in or after a string that has escapes and is not Unicode.
+pub(super) fn has_unicode_attributes(version: u16) -> bool {
+    version < version::WITH_BINARY_ATTRIBUTES
+}
+
+/// `XREADGROUP` returns as little of a consumer's history as of new entries.
+pub(super) fn truncates_history(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_WHOLE_HISTORY
+}
+
+/// `KEYS`, `SCAN` and `RANDOMKEY` in a script ignore its user's key patterns.
+pub(super) fn finds_foreign_keys(version: u16) -> bool {
+    version < version::WITH_OWN_KEYS
+}
+
+/// `OBJECT IDLETIME` returns 0.
+pub(super) fn has_zero_idle_time(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_UNKNOWN_IDLE_TIME
 }
 
 /// Approximate trimming of a stream ignores the size of its entries.

@@ -3,7 +3,7 @@
 
 use adapter_api::Reply;
 use adapter_api::keyspace::{KeyspaceMut, Point};
-use adapter_api::version::{CURRENT, PREVIOUS};
+use adapter_api::version::PREVIOUS;
 use adapter_memory::MemoryKeyspace;
 
 use super::script_meter::Metered;
@@ -55,9 +55,10 @@ fn commands_cost_and_answer_as_released() {
 
 #[test]
 fn the_single_meter_gives_the_same_replies_and_charges_no_more_steps() {
-    let mut keyspaces = [PREVIOUS, CURRENT].map(|version| {
+    // Only the meters differ: some commands have changed since.
+    let mut keyspaces = [(); 2].map(|()| {
         let mut keyspace = MemoryKeyspace::new(1_000_000);
-        keyspace.set_cluster_version(version);
+        keyspace.set_cluster_version(PREVIOUS);
         keyspace
     });
     for (step, _) in recorded() {

@@ -41,7 +41,8 @@ pub(in crate::command) fn writes_only_arguments(spec: &Spec, args: &[&[u8]]) -> 
 /// Whether a command's primitives are charged. Internal commands bound themselves, and what the commands for scripts
 /// and functions read depends on each node's caches.
 fn is_metered(spec: &Spec) -> bool {
-    spec.group != Group::Scripting && !spec.flags.has(Flags::INTERNAL)
+    spec.group != Group::Scripting
+        && (!spec.flags.has(Flags::INTERNAL) || spec.name == crate::command::generic::OWN)
 }
 
 /// Whether a write runs within a budget.

@@ -1,5 +1,6 @@
 //! The commands that a script calls.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use adapter_api::Reply;
@@ -14,6 +15,7 @@ use super::calls::Calls;
 use super::clock::Clock;
 use super::context::ScriptContext;
 use super::digest::Written;
+use crate::acl::User;
 use crate::command::generic::{sort_for_script, sort_ro_for_script};
 use crate::command::meter::{Limited, Meter};
 use crate::command::random::SeededRng;
@@ -186,6 +188,12 @@ impl<'r, 'k> Commands<'r, 'k> {
             return outcome;
         }
         let call = &Call { args, seed };
+        let is_limited = |user: &&Arc<User>| generic::shows_foreign_keys(user, spec);
+        if let Some(user) = self.terms.user.as_ref().filter(is_limited).cloned()
+            && !legacy::finds_foreign_keys(self.terms.version)
+        {
+            return self.read(|keyspace| generic::find_own(&user, spec, keyspace, call));
+        }
         match legacy::scripts::handler(spec, self.terms.version).unwrap_or_else(|| handler(spec)) {
             Handler::Front => self.front(spec, args),
             Handler::Read(_) if spec.flags.has(Flags::VIEW_ONLY) => Err(NOT_ALLOWED),

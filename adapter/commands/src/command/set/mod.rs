@@ -9,7 +9,6 @@
 //! The sorted-set commands share [`join`], [`pages`] and [`picks`].
 
 mod algebra;
-mod clusters;
 pub(super) mod join;
 mod members;
 pub(super) mod pages;

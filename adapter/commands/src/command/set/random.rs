@@ -3,10 +3,9 @@
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind};
-use adapter_api::usage::Charge;
 
 use super::members::smembers;
-use super::{clusters, picks};
+use super::picks;
 use crate::command::arg::{self, meta_of};
 use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
@@ -37,9 +36,8 @@ pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         return Ok(all);
     }
     let visit: &mut random::Visit<'_> = &mut |from, each| keyspace.set_visit(key, from, each);
-    let members = if clusters::suit(meta.len, count) && !legacy::pops_singly(keyspace) {
-        keyspace.charge(Charge::KeepOneIn(random::WINDOW / clusters::CLUSTER.min(count)))?;
-        clusters::pick(&mut chance, meta.len, count, visit)?
+    let members = if legacy::clustered_pops::applies(keyspace, meta.len, count) {
+        legacy::clustered_pops::pop(keyspace, &mut chance, meta.len, count, visit)?
     } else {
         random::declare_picks(keyspace, meta.len, count)?;
         random::pick_distinct(&mut chance, meta.len, count, visit)?

@@ -5,11 +5,12 @@ use std::collections::HashSet;
 use adapter_api::Reply;
 use adapter_api::keyspace::order::INTSET_ENTRIES;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, Order, Point};
+use adapter_api::version::WITH_INDEPENDENT_POPS;
 use adapter_memory::MemoryKeyspace;
 
 use super::join::{MAX_PASSED, MIN_MEMBERS, Other, suits_scan};
 use super::pages::PAGE;
-use crate::command::read;
+use crate::command::{read, write};
 use crate::transcript::{replay, run};
 
 #[test]
@@ -102,6 +103,31 @@ fn random_members_are_members_and_popped_ones_are_gone() {
     }
     let one = run(&mut keyspace, "SPOP s");
     assert_eq!(run(&mut keyspace, &format!("SADD s {}", one.trim_matches('\''))), ":1");
+}
+
+#[test]
+fn the_picks_of_a_pop_are_no_neighbors() {
+    let mut order: Vec<_> = (0..2000).map(|number: u64| Point::of(number.to_string().as_bytes())).collect();
+    order.sort();
+    // The pairs among 10 picks that are less than 32 places apart. By chance, 1.4 of the 45 are.
+    let close_pairs = |version, seed| {
+        let mut keyspace = MemoryKeyspace::new(0);
+        keyspace.set_cluster_version(version);
+        fill(&mut keyspace, "s", 0..2000);
+        let Reply::Set(picks) = write(&mut keyspace, &[b"SPOP", b"s", b"10"], seed).unwrap() else {
+            panic!()
+        };
+        let place = |pick: &Reply| {
+            let Reply::Bulk(name) = pick else { panic!() };
+            order.binary_search(&Point::of(name)).unwrap()
+        };
+        let places: Vec<_> = picks.iter().map(place).collect();
+        let pairs = places.iter().flat_map(|low| places.iter().map(move |high| (*low, *high)));
+        pairs.filter(|(low, high)| low < high && high - low < 32).count()
+    };
+    let total = |version| (0..20).map(|seed| close_pairs(version, seed)).sum::<usize>();
+    let (before, now) = (total(WITH_INDEPENDENT_POPS - 1), total(WITH_INDEPENDENT_POPS));
+    assert!(before > 800 && now < 60, "{before} {now}");
 }
 
 #[test]

@@ -32,7 +32,7 @@ const NO_DOLLAR: Stop = Stop::text(
 const NO_NEW: Stop = Stop::text(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
-/// The caps on entries and bytes that one XREADGROUP delivers per stream, because every node holds them in memory.
+/// The caps on entries and bytes that one `XREADGROUP … >` delivers per stream. The next call delivers the rest.
 pub(super) const MAX_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
 
 /// The cap on a group's unread count, which limits how many blocked consumers are woken at once.
@@ -369,13 +369,15 @@ impl Delivery<'_> {
         Ok(entries)
     }
 
-    /// Redelivers the consumer's pending entries after an id.
+    /// Redelivers the consumer's pending entries after an id. A client takes a short reply for the end of its history, so
+    /// only the meter limits it.
     fn again(&self, keyspace: &mut dyn KeyspaceMut, open: &mut OpenGroup<'_>, after: Id) -> Outcome<Reply> {
         let Some(from) = after.next() else { return Ok(Reply::Array(Vec::new())) };
-        let count = self.args.count.min(MAX_DELIVERED.0);
+        let (most, bytes) =
+            if legacy::truncates_history(keyspace) { MAX_DELIVERED } else { (u64::MAX, usize::MAX) };
+        let count = self.args.count.min(most);
         let pending = group::page_of(keyspace, self.key, &open.group, self.caller, from, count)?;
-        let records =
-            entries::find_many(keyspace, self.key, pending.iter().map(|(id, _)| *id), MAX_DELIVERED.1)?;
+        let records = entries::find_many(keyspace, self.key, pending.iter().map(|(id, _)| *id), bytes)?;
         let (now_ms, mut replies) = (keyspace.now_ms(), Vec::new());
         for ((id, before), record) in pending.into_iter().zip(records) {
             let Some(record) = record else {

@@ -1,6 +1,7 @@
 //! Tests the limits and page sizes of streams one below, at and one above their values.
 
-use adapter_api::Reply;
+use adapter_api::version::WITH_WHOLE_HISTORY;
+use adapter_api::{KeyspaceMut, Reply};
 use adapter_memory::MemoryKeyspace;
 
 use super::records::Pending;
@@ -9,8 +10,8 @@ use crate::command::write;
 use crate::transcript::run;
 
 const READ_NEW: &str = "XREADGROUP GROUP g c STREAMS s >";
-const READS: [&str; 3] =
-    [READ_NEW, "XREADGROUP GROUP g c STREAMS s 0", "XREADGROUP GROUP g d CLAIM 0 STREAMS s >"];
+const READ_HISTORY: &str = "XREADGROUP GROUP g c STREAMS s 0";
+const READS: [&str; 3] = [READ_NEW, READ_HISTORY, "XREADGROUP GROUP g d CLAIM 0 STREAMS s >"];
 
 fn around(value: u64) -> [u64; 3] {
     [value - 1, value, value + 1]
@@ -80,12 +81,15 @@ fn deliveries_and_claims_are_capped_by_count() {
     for len in around(cap) {
         let mut keyspace = stream(len);
         for line in READS {
-            assert_eq!(delivered(&mut keyspace, line), len.min(cap), "{line}");
+            let expected = if line == READ_HISTORY { len } else { len.min(cap) };
+            assert_eq!(delivered(&mut keyspace, line), expected, "{line}");
             let rest = if line == READ_NEW { len.saturating_sub(cap) } else { 0 };
             assert_eq!(delivered(&mut keyspace, READ_NEW), rest, "{line}");
         }
         let claimed = delivered(&mut keyspace, &format!("XAUTOCLAIM s g d 0 0 COUNT {len} JUSTID"));
         assert_eq!(claimed, len.min(claim::MAX_CLAIMED));
+        keyspace.set_cluster_version(WITH_WHOLE_HISTORY - 1);
+        assert_eq!(delivered(&mut keyspace, "XREADGROUP GROUP g d STREAMS s 0"), len.min(cap));
     }
 }
 
@@ -97,7 +101,13 @@ fn deliveries_are_capped_by_bytes() {
         // The record also holds the field name and two 4-byte lengths.
         write(&mut keyspace, &[b"XADD", b"s", b"1", b"f", &vec![0; bytes - 9]], 1).unwrap();
         call(&mut keyspace, "XADD s 2 f v");
-        for line in READS {
+        for (version, line, expected) in [
+            (WITH_WHOLE_HISTORY, READ_NEW, expected),
+            (WITH_WHOLE_HISTORY, READ_HISTORY, 2),
+            (WITH_WHOLE_HISTORY - 1, READ_HISTORY, expected),
+            (WITH_WHOLE_HISTORY, READS[2], expected),
+        ] {
+            keyspace.set_cluster_version(version);
             assert_eq!(delivered(&mut keyspace, line), expected, "{line}");
             call(&mut keyspace, READ_NEW);
         }

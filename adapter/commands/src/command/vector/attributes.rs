@@ -3,11 +3,15 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
+
+use crate::command::legacy;
+
 /// The text of the first top-level field with this name.
-pub(super) fn field<'a>(attributes: &'a [u8], name: &str) -> Option<&'a [u8]> {
+pub(super) fn field<'a>(attributes: &'a [u8], name: &str, version: u16) -> Option<&'a [u8]> {
     let mut rest = attributes.trim_ascii_start().strip_prefix(b"{")?;
     loop {
-        let found = string(take_value(&mut rest))?;
+        let found = string(take_value(&mut rest), version)?;
         rest = rest.strip_prefix(b":")?;
         let value = take_value(&mut rest);
         if *found == *name.as_bytes() {
@@ -17,14 +21,29 @@ pub(super) fn field<'a>(attributes: &'a [u8], name: &str) -> Option<&'a [u8]> {
     }
 }
 
-/// The content of a quoted string. One without escapes may hold any bytes.
-pub(super) fn string(quoted: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let content = quoted.strip_prefix(b"\"")?.strip_suffix(b"\"")?;
-    if content.contains(&b'\\') {
-        serde_json::from_slice::<String>(quoted).ok().map(|text| text.into_bytes().into())
-    } else {
-        Some(content.into())
+/// The items of a list.
+pub(super) fn items(list: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut rest = list.strip_prefix(b"[")?;
+    let mut items = Vec::new();
+    while rest.trim_ascii_start() != b"]" {
+        items.push(take_value(&mut rest));
+        if rest != b"]" {
+            rest = rest.strip_prefix(b",")?;
+        }
     }
+    Some(items)
+}
+
+/// The content of a quoted string, which may hold any bytes. Half a surrogate pair becomes WTF-8.
+pub(super) fn string(quoted: &[u8], version: u16) -> Option<Cow<'_, [u8]>> {
+    let content = quoted.strip_prefix(b"\"")?.strip_suffix(b"\"")?;
+    if !content.contains(&b'\\') {
+        return Some(content.into());
+    }
+    if legacy::has_unicode_attributes(version) {
+        serde_json::from_slice::<String>(quoted).ok()?;
+    }
+    serde_json::from_slice::<Bytes>(quoted).ok().map(|text| Vec::from(text).into())
 }
 
 /// Takes the text up to the next separator outside of strings and brackets.

@@ -65,9 +65,20 @@ impl Value {
         })
     }
 
-    fn of_text(text: &[u8]) -> Option<Self> {
+    fn of_text(text: &[u8], version: u16) -> Option<Self> {
         match text {
-            [b'"', ..] => attributes::string(text).map(|text| Self::Text(text.into_owned())),
+            [b'[', ..] if !legacy::has_unicode_attributes(version) => {
+                let items = attributes::items(text)?.into_iter().map(|item| Self::of_item(item, version));
+                items.collect::<Option<_>>().map(Self::List)
+            }
+            _ => Self::of_item(text, version),
+        }
+    }
+
+    /// A list in a list goes to the JSON parser, which limits the depth.
+    fn of_item(text: &[u8], version: u16) -> Option<Self> {
+        match text {
+            [b'"', ..] => attributes::string(text, version).map(|text| Self::Text(text.into_owned())),
             [b'0'..=b'9', ..] | [b'-' | b'+', b'0'..=b'9', ..] => {
                 fast_float2::parse(text).ok().map(Self::Number)
             }
@@ -146,7 +157,7 @@ impl Filter {
             let parsed: Json = serde_json::from_slice(attributes).unwrap_or_default();
             self.evaluate(&|name| Value::of_json(parsed.get(name)?))
         } else {
-            self.evaluate(&|name| Value::of_text(attributes::field(attributes, name)?))
+            self.evaluate(&|name| Value::of_text(attributes::field(attributes, name, version)?, version))
         };
         result == Some(true)
     }

@@ -204,3 +204,24 @@ fn a_filter_ignores_invalid_attributes_that_it_does_not_name() {
         assert_eq!(found, expected, "{}", attributes.escape_ascii());
     }
 }
+
+#[test]
+fn a_filter_reads_strings_that_are_not_unicode() {
+    use adapter_api::version::WITH_BINARY_ATTRIBUTES;
+    let cases: [(&str, &[u8], [bool; 2]); 8] = [
+        (r#".title != "x""#, br#"{"title":"cut \ud83d"}"#, [false, true]),
+        (r#""cut" in .title"#, br#"{"title":"\ude00 cut"}"#, [false, true]),
+        (".year > 1950", br#"{"\ud83d":1,"year":2000}"#, [false, true]),
+        (r#".title != "x""#, b"{\"title\":\"caf\xe9\\n\"}", [false, true]),
+        (r#""b" in .tags"#, br#"{"tags":["\ud83d" , "b"]}"#, [false, true]),
+        (r#""b" in .tags"#, br#"{"tags":[[1],null,"b"]}"#, [true, true]),
+        (r#"!("b" in .tags)"#, br#"{"tags":[ ]}"#, [true, true]),
+        (".title == \"\u{1f600}\"", br#"{"title":"\ud83d\ude00"}"#, [true, true]),
+    ];
+    for (source, attributes, expected) in cases {
+        let filter = Filter::parse(source.as_bytes()).unwrap();
+        let found = [WITH_BINARY_ATTRIBUTES - 1, WITH_BINARY_ATTRIBUTES]
+            .map(|version| filter.matches(attributes, version, &mut 0));
+        assert_eq!(found, expected, "{}", attributes.escape_ascii());
+    }
+}

@@ -220,10 +220,8 @@ fn object_and_restore_check_their_arguments_as_redis_does() {
         "
         set k v
         object freq k
-        object idletime k
         set k v
         object freq k
-        object idletime k
         object refcount k
         object freq nokey
         object idletime nokey

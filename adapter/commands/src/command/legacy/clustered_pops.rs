@@ -1,28 +1,44 @@
-//! The picks of `SPOP` with a count: several from each seek.
-//!
-//! Each member is as likely as with single picks, but neighbors in hash order tend to be picked together. Repeated reads
-//! would show that, so only a pop uses this.
+//! The picks of `SPOP` with a count at cluster version 7: several neighbors in hash order from each seek.
 
 use std::collections::HashSet;
 
 use adapter_api::error::Outcome;
-use adapter_api::keyspace::{Flow, Point};
+use adapter_api::keyspace::{Flow, Keyspace, Point};
+use adapter_api::usage::Charge;
+use adapter_api::version::{WITH_CLUSTERED_POPS, WITH_INDEPENDENT_POPS};
 use bytes::Bytes;
 
 use crate::command::random::{SeededRng, Visit, WINDOW, pick_distinct};
 
 /// The most picks from one window.
-pub(super) const CLUSTER: u64 = WINDOW / 2;
+const CLUSTER: u64 = WINDOW / 2;
 /// Fewer picks are independent of each other.
 const MIN_COUNT: u64 = 4;
 
-/// Whether to pick in clusters. Otherwise the windows would overlap too often.
-pub(super) fn suit(len: u64, count: u64) -> bool {
+/// Whether this entry picks `count` of `len` members in clusters.
+pub(in crate::command) fn applies(keyspace: &dyn Keyspace, len: u64, count: u64) -> bool {
+    (WITH_CLUSTERED_POPS..WITH_INDEPENDENT_POPS).contains(&keyspace.cluster_version()) && suit(len, count)
+}
+
+/// Charges the picks, and makes them.
+pub(in crate::command) fn pop(
+    keyspace: &dyn Keyspace,
+    rng: &mut SeededRng,
+    len: u64,
+    count: u64,
+    visit: &mut Visit<'_>,
+) -> Outcome<Vec<Bytes>> {
+    keyspace.charge(Charge::KeepOneIn(WINDOW / CLUSTER.min(count)))?;
+    pick(rng, len, count, visit)
+}
+
+/// With more picks or fewer members, the windows would overlap too often.
+fn suit(len: u64, count: u64) -> bool {
     count >= MIN_COUNT && count.max(WINDOW) < len / 3
 }
 
 /// Picks `count` different members of a set of `len`, in random order.
-pub(super) fn pick(rng: &mut SeededRng, len: u64, count: u64, visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
+fn pick(rng: &mut SeededRng, len: u64, count: u64, visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
     let (mut seen, mut picked) = (HashSet::new(), Vec::new());
     for _ in 0..count {
         let start = rng.point();
