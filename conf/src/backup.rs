@@ -1,13 +1,10 @@
 //! The options of scheduled backups.
 
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::error::ConfigError;
-use crate::expected::Expected;
 use crate::loaded::Loaded;
-use crate::value;
 
 /// `[backup]`
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,14 +89,6 @@ impl Backup {
             None => Some(Destination::Directory(Path::new(&self.destination))),
         }
     }
-}
-
-/// Reads a duration that must have a unit: `retention = 7`, as milliseconds, would delete a week of backups.
-pub fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration, Expected> {
-    if text.trim().parse::<u64>().is_ok_and(|number| number > 0) {
-        return Err("a duration with a unit, such as \"30s\", \"6h\" or \"7d\"".into());
-    }
-    value::duration(text, range)
 }
 
 /// Checks the section. The errors do not quote URLs, which may have been given with credentials.

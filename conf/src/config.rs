@@ -127,9 +127,9 @@ pub struct Listen {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FailureReplies {
     /// `CLUSTERDOWN`, `NOCLUSTER`, `BUSY` or `TIMEOUT`.
-    #[default]
     Explicit,
     /// `LOADING` if the command was not executed, a closed connection if its outcome is unknown.
+    #[default]
     Retryable,
 }
 

@@ -46,9 +46,16 @@ impl Consistency {
         }
     }
 
-    /// Reads what [`fmt::Display`] writes: `session`, `bounded 500`. The bound may have a unit, as in a
-    /// configuration: `bounded 2s`.
-    pub fn parse(text: &str) -> Result<Self, ConsistencyError> {
+    /// The level as a configuration has it: `session`, `bounded 500ms`. Commands, like [`fmt::Display`], omit the unit.
+    pub(crate) fn with_unit(self) -> String {
+        match self {
+            Self::Bounded(bound) => format!("bounded {}", crate::value::write_duration(bound)),
+            level => level.to_string(),
+        }
+    }
+
+    /// Reads what [`Self::with_unit`] writes.
+    pub(crate) fn parse(text: &str) -> Result<Self, ConsistencyError> {
         let mut words = text.split_whitespace();
         let name = words.next().unwrap_or_default();
         let bound = words.next().map(|bound| crate::value::duration(bound, Duration::ZERO..=MAX_STALENESS));
@@ -119,7 +126,7 @@ mod tests {
             Consistency::Eventual,
             bounded,
         ] {
-            assert_eq!(Consistency::parse(&level.to_string()).unwrap(), level);
+            assert_eq!(Consistency::parse(&level.with_unit()).unwrap(), level);
         }
         assert_eq!(Consistency::parse("BOUNDED 2s").unwrap(), Consistency::Bounded(Duration::from_secs(2)));
     }
@@ -136,7 +143,7 @@ mod tests {
                 "unknown consistency level '', it must be linearizable, lease, session, bounded or eventual",
             ),
             ("bounded", "the bounded level needs a bound in milliseconds"),
-            ("eventual 5", "the level eventual takes no bound; only bounded does"),
+            ("eventual 5s", "the level eventual takes no bound; only bounded does"),
             ("bounded 5 6", "'bounded 5 6' has more than a level and a bound"),
             ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1d"),
         ] {

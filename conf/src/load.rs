@@ -46,8 +46,26 @@ pub fn load(
         }
     }
     crate::secret_file::read_all(&mut loaded)?;
+    inherit_tls(&mut loaded);
     check::check(&loaded)?;
     Ok(loaded)
+}
+
+/// Protects the HTTP port, which also takes passwords and returns data, like the client port, unless it has its own mode.
+fn inherit_tls(loaded: &mut Loaded) {
+    let inherits = |key: &str| *loaded.origin(&format!("tls_http.{key}")) == Origin::Default;
+    let (tls, mut http) = (&loaded.config.tls, loaded.config.tls_http.clone());
+    if !inherits("mode") {
+        return;
+    }
+    http.mode = tls.mode;
+    if inherits("client_auth") {
+        http.client_auth = tls.client_auth;
+    }
+    if inherits("min_version") {
+        http.min_version = tls.min_version;
+    }
+    loaded.config.tls_http = http;
 }
 
 fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigError> {

@@ -48,9 +48,6 @@ impl Loaded {
 
     /// Changes a value while the node runs.
     pub fn change(&mut self, option: &ConfigOption, text: &str) -> Result<(), Expected> {
-        if lints::is_ambiguous_removal(option, text) {
-            return Err("a duration with a unit, such as \"30m\" or \"1h\"".into());
-        }
         self.assign(option, text, Origin::Command)
     }
 
@@ -123,7 +120,6 @@ impl Loaded {
 
     fn assign(&mut self, option: &ConfigOption, text: &str, origin: Origin) -> Result<(), Expected> {
         let warning = lints::warning(option, text, &origin, &(option.get)(&self.config));
-        let text = if lints::is_ambiguous_removal(option, text) { "0" } else { text };
         (option.set)(&mut self.config, text)?;
         self.warnings.remove(&option.name());
         self.warnings.extend(warning.map(|warning| (option.name(), warning)));

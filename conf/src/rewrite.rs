@@ -4,7 +4,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, TomlError, Value};
 
 use crate::config::ClusterConfig;
 use crate::options::{ConfigOption, Form};
-use crate::{lints, syntax};
+use crate::syntax;
 
 /// Why a configuration file cannot be rewritten.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,6 @@ pub fn rewrite(
 
 fn toml(option: &ConfigOption, text: &str) -> Value {
     match option.form {
-        Form::Text if lints::unitless(option, text).is_some() => format!("{text}ms").into(),
         Form::Text => text.into(),
         Form::List => text.split(',').filter(|item| !item.is_empty()).collect::<Array>().into(),
         Form::Bare => match (text.parse::<i64>(), text.parse::<bool>()) {

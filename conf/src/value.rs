@@ -62,8 +62,11 @@ pub(crate) fn boolean(text: &str) -> Result<bool, Expected> {
     }
 }
 
-/// Reads a duration such as `200ms`, `5s`, `1m`; a bare number is milliseconds.
+/// Reads a duration such as `200ms`, `5s`, `1m`. Only 0 needs no unit: `3600` may mean an hour or 3.6 s.
 pub fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration, Expected> {
+    if let Ok(number @ 1..) = text.trim().parse::<u64>() {
+        return Err(format!("a duration with a unit, such as \"{number}ms\" or \"{number}s\"").into());
+    }
     let wanted = || {
         let (least, most) = (write_duration(*range.start()), write_duration(*range.end()));
         Expected::from(format!("a duration such as \"200ms\" or \"5s\", from {least} to {most}"))
@@ -254,6 +257,21 @@ mod tests {
             assert!(size(bad, 0..=u64::MAX).is_err(), "{bad}");
         }
         assert_eq!(["yes", "No", "ON", "0"].map(boolean), [Ok(true), Ok(false), Ok(true), Ok(false)]);
+    }
+
+    #[test]
+    fn no_option_takes_a_duration_without_a_unit() {
+        let durations: Vec<_> = crate::options::all().filter(|option| option.unit == "duration").collect();
+        assert!(durations.len() > 10);
+        let mut config = crate::ClusterConfig::default();
+        for option in durations {
+            let error = (option.set)(&mut config, "3600").unwrap_err().to_string();
+            assert_eq!(error, r#"a duration with a unit, such as "3600ms" or "3600s""#, "{}", option.name());
+        }
+        let set =
+            |name, text| (crate::options::by_name(name).unwrap().set)(&mut config.clone(), text).is_ok();
+        assert!(set("limits.idle_timeout", "0") && set("raft.consistency", "bounded 5s"));
+        assert!(!set("raft.consistency", "bounded 5"));
     }
 
     #[test]

@@ -62,6 +62,8 @@ pub struct Cluster {
     /// repaired.
     pub may_diverge: bool,
     settings: Vec<(String, String)>,
+    /// Without the shipped configuration, failure replies are `explicit`, so that a test can tell their causes apart.
+    is_shipped: bool,
     dir: TempDir,
     machine: Option<MutexGuard<'static, ()>>,
 }
@@ -103,6 +105,7 @@ impl Cluster {
 
     /// Gives every node the example configuration that is shipped, with the tests' addresses and this password.
     pub fn with_shipped_config(mut self, password: &str) -> Self {
+        self.is_shipped = true;
         for node in &mut self.nodes {
             node.set("config", &format!("{}/../examples/three-nodes/node1.conf", env!("CARGO_MANIFEST_DIR")));
             node.set("listen.password", password);
@@ -153,7 +156,7 @@ impl Cluster {
             engines.iter().zip(1..).map(|(engine, id)| Node::prepare(*engine, id, dir.path())).collect();
         let settings =
             settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        Self { nodes, may_diverge: false, settings, dir, machine: None }
+        Self { nodes, may_diverge: false, settings, is_shipped: false, dir, machine: None }
     }
 
     /// Configures an additional node that will wait to join, without starting it. Returns its index.

@@ -1,11 +1,9 @@
 //! The options of `[backup]`.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::codec::{Codec, boolean, custom, number, optional, parsed, path, size, text};
+use super::codec::{boolean, duration, number, optional, parsed, path, size, text};
 use super::{ConfigOption, Form, GIB, Section, non_empty, secret, secs};
-use crate::value;
 
 pub(super) static SECTION: Section = Section {
     name: "backup",
@@ -16,13 +14,13 @@ pub(super) static SECTION: Section = Section {
 static OPTIONS: &[ConfigOption] = &[
     option!(backup.destination: text(), "path or URL", "an existing directory, or s3://BUCKET/PREFIX; empty for no backups", Text,
         "Where the leader stores backups and the log. A directory should be shared by all members."),
-    option!(backup.interval: duration_with_unit(secs(1)..=secs(366 * 86_400)), "duration", "1s to 366d", Text,
+    option!(backup.interval: duration(secs(1)..=secs(366 * 86_400)), "duration", "1s to 366d", Text,
         "The time between two full backups."),
-    option!(backup.log_interval: duration_with_unit(Duration::ZERO..=secs(3600)), "duration", "0s to 1h; 0s for no log archive", Text,
+    option!(backup.log_interval: duration(Duration::ZERO..=secs(3600)), "duration", "0s to 1h; 0s for no log archive", Text,
         "How often new log entries are archived. A lost cluster loses the writes of about this long."),
-    option!(backup.verify_interval: duration_with_unit(Duration::ZERO..=secs(366 * 86_400)), "duration", "0s to 366d; 0s for never", Text,
+    option!(backup.verify_interval: duration(Duration::ZERO..=secs(366 * 86_400)), "duration", "0s to 366d; 0s for never", Text,
         "How often the leader restores the newest backup as a test. That needs disk space for a second copy of the data."),
-    option!(backup.retention: duration_with_unit(Duration::ZERO..=secs(3660 * 86_400)), "duration", "0s to 3660d", Text,
+    option!(backup.retention: duration(Duration::ZERO..=secs(3660 * 86_400)), "duration", "0s to 3660d", Text,
         "How far back a restore can go. Backups and log that are not needed for that are deleted."),
     option!(backup.min_backups: number(1..=10_000), "number", "1 to 10000", Bare,
         "The number of newest backups that are kept whatever their age."),
@@ -51,7 +49,3 @@ static OPTIONS: &[ConfigOption] = &[
     option!(backup.s3_single_deletes: boolean(), "boolean", "true or false", Bare,
         "Whether objects are deleted one by one, for providers without DeleteObjects."),
 ];
-
-fn duration_with_unit(range: RangeInclusive<Duration>) -> Codec<Duration> {
-    custom(move |text| crate::backup::duration(text, range.clone()), |time| value::write_duration(*time))
-}

@@ -213,10 +213,11 @@ const fn secret(option: ConfigOption) -> ConfigOption {
     ConfigOption { secret: true, ..option }
 }
 
-fn consistency(text: &str) -> Result<Consistency, Expected> {
-    Consistency::parse(text).map_err(|_| {
+fn consistency() -> codec::Codec<Consistency> {
+    let wanted = |_| {
         "linearizable, lease, session, eventual, or bounded and a duration, as in \"bounded 500ms\"".into()
-    })
+    };
+    codec::custom(move |text| Consistency::parse(text).map_err(wanted), |level| level.with_unit())
 }
 
 fn non_empty(text: &str) -> Result<String, Expected> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::codec::{boolean, choice, duration, number, parsed, size};
+use super::codec::{boolean, choice, duration, number, size};
 use super::{ConfigOption, Form, GIB, KIB, MIB, Section, consistency, millis, secs};
 use crate::config::Durability;
 
@@ -43,7 +43,7 @@ static OPTIONS: &[ConfigOption] = &[
         "Log entries kept before the newest snapshot, so that a briefly absent follower needs no snapshot. Fewer are kept if they exceed snapshot_log_bytes. Unless this is below its default, more are kept while a member is unreachable."),
     live!(raft.follower_log_bytes: size(0..=1024 * GIB), "size", "0 to 1024GiB", Text,
         "The maximum size of the log that is retained for a lagging or absent follower, limited by free disk space. A follower that needs more receives a snapshot, and the log after that is limited only by free disk space."),
-    live!(raft.consistency: parsed(consistency), "level", "linearizable, lease, session, bounded with a duration (\"bounded 500ms\") or eventual", Text,
+    live!(raft.consistency: consistency(), "level", "linearizable, lease, session, bounded with a duration (\"bounded 500ms\") or eventual", Text,
         "The default read consistency."),
     option!(raft.lease_reads: boolean(), "boolean", "true or false", Bare,
         "Whether the leader serves `lease` reads without contacting a quorum while its lease is valid. This relies on bounded clock drift. If false, such reads are linearizable."),

@@ -9,7 +9,7 @@ pub(super) static SECTION: Section =
 
 static OPTIONS: &[ConfigOption] = &[
     option!(tls_http.mode: choice(MODES), "off | allow | prefer | require", "one of the four", Text,
-        "Whether listen.http uses TLS. The values are those of tls.mode."),
+        "Whether listen.http uses TLS. Unless it is set, mode, client_auth and min_version follow [tls]."),
     option!(tls_http.cert_file: path(), "path", "PEM; empty for the value in [tls]", Text,
         "The certificate chain presented to clients of listen.http. It is reloaded when the file changes."),
     option!(tls_http.key_file: path(), "path", "PEM; empty for the value in [tls]", Text,

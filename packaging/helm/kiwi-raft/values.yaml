@@ -50,8 +50,6 @@ tls:
 
 # Options of cluster.conf, by section. A change restarts the pods one at a time.
 config:
-  listen:
-    failure_replies: retryable
   raft:
     # How long after a scale-down the surplus members are removed. It never applies to the others.
     remove_dead_after: 30s

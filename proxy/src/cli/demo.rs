@@ -212,7 +212,7 @@ fn write_configs(
         let text = format!(
             "[node]\nid = {id}\ndata_dir = {:?}\ncache_memory = \"512MiB\"\n\n\
              [listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
-             http = \"127.0.0.1:{console}\"\nfailure_replies = \"retryable\"\n\n\
+             http = \"127.0.0.1:{console}\"\n\n\
              [metrics]\nhistory_interval = \"1s\"\n\n\
              [cluster]\nsecret = {secret:?}\nmembers = [{}]\n\n[storage]\nkind = {backend:?}\n{}",
             node.join("data").display().to_string(),
@@ -256,7 +256,7 @@ fn encryption(dir: &Path, id: u16) -> String {
     let file = |name: String| dir.join(name).display().to_string();
     format!(
         "\n[tls]\nmode = \"require\"\nclient_auth = \"off\"\ncert_file = {:?}\nkey_file = {:?}\nca_file = {:?}\n\n\
-         [tls_raft]\nmode = \"require\"\n",
+         [tls_raft]\nmode = \"require\"\n\n# A browser would not trust the demo's certificate.\n[tls_http]\nmode = \"off\"\n",
         file(format!("node-{id}.pem")),
         file(format!("node-{id}-key.pem")),
         authority_file(dir).display().to_string(),

@@ -27,6 +27,9 @@ impl Cluster {
                 .set("cluster.members", members.join(","))
                 .set_all(&self.settings)
                 .env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
+            if !self.is_shipped {
+                serve.env("RAFT_PROXY_LISTEN_FAILURE_REPLIES", "explicit");
+            }
         })
     }
 

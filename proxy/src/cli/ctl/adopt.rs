@@ -23,7 +23,7 @@ const ADOPT: [&str; 3] = ["RAFT.CLUSTER", "INIT", "ADOPT"];
 
 pub(super) fn command() -> Command {
     let pause =
-        |text: &str| conf::backup::duration(text, PAUSES).map_err(|expected| format!("expected {expected}"));
+        |text: &str| conf::value::duration(text, PAUSES).map_err(|expected| format!("expected {expected}"));
     Command::new("adopt").about("Replicate the data of a running Kiwi, while the sidecars serve it").args([
         switch("dry-run", "Read all data, report its size and any obstacles, and change nothing"),
         switch("abort", "Discard the copy; Kiwi keeps its data, and goes on serving")

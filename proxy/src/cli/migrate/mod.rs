@@ -55,7 +55,7 @@ pub(super) fn command() -> Command {
         |text: &str| conf::value::host_port(text).map_err(|expected| format!("expected {expected}"));
     let duration = |text: &str| {
         let allowed = Duration::from_millis(100)..=Duration::from_secs(3600);
-        conf::backup::duration(text, allowed).map_err(|expected| format!("expected {expected}"))
+        conf::value::duration(text, allowed).map_err(|expected| format!("expected {expected}"))
     };
     Command::new("migrate")
         .about(

@@ -219,6 +219,8 @@ impl TestServer {
     /// With a changed configuration.
     pub(crate) async fn with(change: impl FnOnce(&mut ClusterConfig)) -> Self {
         let mut config = ClusterConfig::default();
+        // These name each outcome.
+        config.listen.failure_replies = conf::FailureReplies::Explicit;
         change(&mut config);
         let service = Arc::new(TestService::new());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

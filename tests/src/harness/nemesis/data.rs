@@ -42,7 +42,7 @@ fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
     // A wiped node that originally used JOIN has no configured peers to reject it, so make it try to join.
     if !deployment
         .ask_within(slot, "GET any", STATUS_TIMEOUT)
-        .is_err_and(|said| said.starts_with("NOCLUSTER"))
+        .is_err_and(|said| said.contains("No Raft Cluster"))
     {
         return Ok(None);
     }

@@ -67,7 +67,7 @@ fn every_secret_in_the_manual_and_the_examples_is_refused() {
 fn common_spellings_are_read_and_survive_a_rewrite() {
     let text = "\u{feff}[listen]\r\nclose_on_failure = yes # bare\r\nprotected_mode = \"No\"\r\n[limits]\r\n\
         max_data_bytes = 1TB\r\nquery_buffer_bytes = 1.5GB\r\nreply_buffer_bytes = \"512Mi\"\r\nidle_timeout = 1d\r\n\
-        [raft]\r\nremove_dead_after = 3600\r\nrequest_timeout = 9000\r\n";
+        [raft]\r\nremove_dead_after = 0\r\nrequest_timeout = 9000ms\r\n";
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let (mut cluster, _) = with_file(1, "config", utf16);
     for _ in 0..2 {
@@ -90,8 +90,6 @@ fn common_spellings_are_read_and_survive_a_rewrite() {
         client.check(&[("CONFIG SET maxclients 70", "+OK"), ("CONFIG REWRITE", "+OK")]);
         cluster.stop(0);
     }
-    cluster.wait_for_log(0, "raft.request_timeout: 9000 has no unit and is read as milliseconds (9s)");
-    cluster.wait_for_log(0, "so no member is removed automatically");
 }
 
 #[test]
@@ -101,6 +99,10 @@ fn the_cause_is_named_for_a_wrong_kind_of_file() {
         (
             &b"# Redis\nrequirepass hunter2\nport 6379\n"[..],
             "cluster.conf:2: this line has the syntax of a redis.conf",
+        ),
+        (
+            b"[limits]\nidle_timeout = 3600\n",
+            "must be a duration with a unit, such as \"3600ms\" or \"3600s\"",
         ),
         (b"[node]\nid =\xc2\xa01\n", "the line has a no-break space"),
         (b"[cluster]\nenabled = no\n[listen]\npassword = \"hunter2 \"", "ends in white space"),

@@ -59,10 +59,7 @@ fn every_port_rejects_missing_expired_and_untrusted_certificates() {
     let certificates = bad_certificates();
     certificates.issue("client", None);
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
-    certificates.give(
-        &mut cluster,
-        &[("tls.mode", "require"), ("tls_http.mode", "require"), ("tls_raft.mode", "require")],
-    );
+    certificates.give(&mut cluster, &[("tls.mode", "require"), ("tls_raft.mode", "require")]);
     cluster.launch_each();
     let address = cluster.http(0);
     let (resp, raft) = (cluster.nodes[0].port, cluster.nodes[0].raft_port);
