@@ -1,15 +1,12 @@
 //! Startup checks shared by `check` and `serve`: the files that a configuration names, and mistakes that would expose
-//! or break a cluster. Such a mistake is an error for a new cluster, and a warning for an existing one.
-
-use std::io::ErrorKind;
+//! or break a cluster. A weak secret is an error for a new cluster, and a warning for an existing one.
 
 use adapter::Location;
 use adapter::acl::{DEFAULT, User};
 use conf::{ClusterConfig, ConfigError, Loaded, TlsMode, lints};
 
 use super::exposed;
-use crate::users::Pending;
-use crate::users::file::{self, FileError};
+use crate::users::{Pending, file};
 
 /// The findings about a configuration that can be started.
 pub(super) struct Preflight {
@@ -47,56 +44,26 @@ impl Preflight {
         // A member that has lost its volume looks like a founder, and must still be able to rejoin.
         let refuse = found.is_founder && !objections.is_empty() && !finds_cluster(config);
         for objection in objections {
-            found.object(refuse, objection)?;
+            if refuse {
+                return Err(objection);
+            }
+            found.dangers.push(objection.to_string());
         }
         if !config.cluster.enabled && adapter::location(config) == Location::Volatile {
             // In-memory storage loses its users on every restart, so they are loaded from the file again.
             found.is_founder = true;
         }
-        found.read_acl_file(loaded)?;
+        let users = file::read_configured(&config.listen)
+            .map_err(|reason| loaded.error("listen.acl_file", reason))?;
+        let users = users.unwrap_or_default();
+        let is_closed = users.get(DEFAULT).is_some_and(|default| !default.is_on || !default.has_no_password);
+        if found.is_new || found.is_founder {
+            found.users = users.into_values().collect();
+        }
         crate::backup::archive::Archive::check(loaded)?;
         found.warnings.extend(ineffective(loaded).into_iter().flatten().map(|warning| warning.to_string()));
-        let is_closed = found.users.iter().any(|user| user.name == DEFAULT && !is_open(user));
         found.dangers.extend(conf::check::dangers(config, is_closed));
         Ok(found)
-    }
-
-    fn object(&mut self, refuse: bool, objection: ConfigError) -> Result<(), ConfigError> {
-        if refuse {
-            return Err(objection);
-        }
-        self.dangers.push(objection.to_string());
-        Ok(())
-    }
-
-    fn read_acl_file(&mut self, loaded: &Loaded) -> Result<(), ConfigError> {
-        let listen = &loaded.config.listen;
-        let Some(path) = &listen.acl_file else { return Ok(()) };
-        let objection = |reason: &str| loaded.error("listen.acl_file", reason);
-        let mut users = match file::read(path) {
-            Ok(users) => users,
-            // ACL SAVE creates it.
-            Err(FileError::Read(path, error)) if error.kind() == ErrorKind::NotFound => {
-                let reason = objection(&format!("{path} does not exist, so it defines no users"));
-                if listen.password.is_empty() && !listen.protected_mode {
-                    return self.object(self.is_new, reason);
-                }
-                self.warnings.push(reason.to_string());
-                return Ok(());
-            }
-            Err(error) => return self.object(self.is_new, objection(&error.to_string())),
-        };
-        if !self.is_new && !self.is_founder {
-            return Ok(());
-        }
-        if !listen.password.is_empty() && users.get(DEFAULT).is_some_and(is_open) {
-            let reason =
-                "gives the default user `nopass`, which contradicts listen.password; remove one of them";
-            self.object(self.is_new, objection(reason))?;
-            users.remove(DEFAULT);
-        }
-        self.users = users.into_values().collect();
-        Ok(())
     }
 }
 
@@ -124,10 +91,6 @@ fn ineffective(loaded: &Loaded) -> [Option<ConfigError>; 2] {
 fn finds_cluster(config: &ClusterConfig) -> bool {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     config.cluster.enabled && runtime.is_ok_and(|runtime| runtime.block_on(raft::node::finds_cluster(config)))
-}
-
-fn is_open(user: &User) -> bool {
-    user.is_on && user.has_no_password
 }
 
 /// Fails if a certificate cannot be loaded. Otherwise returns the certificates' defects.

@@ -261,7 +261,7 @@ async fn serve(
         .transpose()
         .map_err(Failure::because("cannot listen"))?;
     let server = Server::new(handle.clone(), Arc::clone(&reloader)).over(ports.resp);
-    server.shared().users.enforce(pending);
+    server.shared().users.enforce(pending, Arc::clone(&reloader));
     let backups = backups.map(|backups| backups.start(&server.shared()));
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);

@@ -4,9 +4,9 @@
 //! `CONFIG SET` that `CONFIG REWRITE` has not saved. The node then runs as it would after a restart, except for options
 //! that require one. Cluster-wide settings stay in effect.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -16,8 +16,10 @@ use conf::change::Changes;
 use conf::check::check;
 use conf::expected::Expected;
 use conf::options::{ConfigOption, by_name};
+use conf::origin::Origin;
 use conf::redis_parameters::Parameter;
 use conf::{ClusterConfig, ConfigError, Live, Loaded, lints};
+use tokio::sync::Notify;
 
 use crate::audit::Audit;
 use crate::config::sources::{SourceError, Sources, read};
@@ -72,6 +74,8 @@ pub struct Reloader {
     /// The file descriptor budget, which caps the limits in `live`.
     descriptors: Option<Descriptors>,
     audit: Audit,
+    /// Notified after each reload.
+    pub(crate) reloaded: Notify,
 }
 
 impl Reloader {
@@ -84,6 +88,7 @@ impl Reloader {
             overrides: ArcSwap::default(),
             descriptors: None,
             audit: Audit::default(),
+            reloaded: Notify::new(),
         }
     }
 
@@ -117,6 +122,12 @@ impl Reloader {
     /// The file that the configuration came from.
     pub(crate) fn file(&self) -> Option<&Path> {
         self.sources.file.as_deref()
+    }
+
+    /// `listen.password`, unless it is from a `CONFIG SET` that is not saved.
+    pub(crate) fn saved_password(&self) -> Option<String> {
+        let loaded = self.lock();
+        (*loaded.origin("listen.password") != Origin::Command).then(|| loaded.config.listen.password.clone())
     }
 
     /// The first problem in the current configuration that prevents forming a new cluster.
@@ -215,6 +226,7 @@ impl Reloader {
         let mut next = loaded.clone();
         let changes = next.reload(newer);
         self.activate(&mut loaded, next);
+        self.reloaded.notify_one();
         tracing::info!(changes = changes.made.join(", "), "the configuration was reloaded");
         if !changes.refused.is_empty() {
             tracing::warn!(options = changes.refused.join(", "), "these changes need a restart of the node");
@@ -232,7 +244,8 @@ impl Reloader {
             return Ok(());
         }
         let text = conf::rewrite::rewrite(&read(path)?, &next.config, &changed)?;
-        replace(path, text.as_bytes())?;
+        let has_secret = changed.iter().any(|option| option.secret && !(option.get)(&next.config).is_empty());
+        replace(path, text.as_bytes(), has_secret)?;
         let names: Vec<String> = changed.iter().map(|option| option.name()).collect();
         tracing::info!(options = names.join(", "), file = %path.display(), "the configuration file was rewritten");
         *loaded = next;
@@ -288,14 +301,16 @@ fn findings(loaded: &Loaded) -> Vec<String> {
     found
 }
 
-/// Replaces a file atomically and durably. Preserves symbolic links, permissions and the owner.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Replaces a file atomically and durably. Preserves symbolic links, permissions and the owner, except that a file
+/// which everybody can read becomes private when it gets a secret.
+fn replace(path: &Path, bytes: &[u8], has_secret: bool) -> io::Result<()> {
     let path: PathBuf = fs::canonicalize(path)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
     let before = fs::metadata(&path)?;
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
     file.write_all(bytes)?;
-    file.as_file().set_permissions(before.permissions())?;
+    let mask = if has_secret && before.mode() & 0o004 != 0 { 0o700 } else { 0o7777 };
+    file.as_file().set_permissions(Permissions::from_mode(before.mode() & mask))?;
     keep_owner(file.as_file(), &before)?;
     file.as_file().sync_all()?;
     file.persist(&path).map_err(|error| error.error)?;
@@ -316,7 +331,7 @@ fn keep_owner(file: &File, before: &Metadata) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -390,6 +405,23 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o640);
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert!(reloader.reload().unwrap().made.is_empty());
+    }
+
+    #[test]
+    fn a_rewrite_puts_no_secret_into_a_public_file() {
+        for (name, before, after) in [
+            ("listen.password", 0o644, 0o600),
+            ("listen.password", 0o640, 0o640),
+            ("log.level", 0o644, 0o644),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("cluster.conf");
+            let reloader = from_file(&path, "[cluster]\nenabled = false\n");
+            fs::set_permissions(&path, Permissions::from_mode(before)).unwrap();
+            set(&reloader, &[(name, "warn")]).unwrap();
+            reloader.rewrite().unwrap();
+            assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, after, "{name}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Decides how a command runs. Nothing here waits or changes state.
 
 use adapter::Stop;
+use adapter::command::generic::shows_foreign_keys;
 use adapter::command::{Group, Handler, blocking};
 use adapter::error::Outcome;
 use conf::Consistency;
@@ -68,7 +69,10 @@ pub(super) fn classify(
         Err(stop) => return Action::Reject(stop),
     };
     let (spec, tracks) = (found.spec, session.tracker.remembers(found.spec));
-    let read = |inner, before| ReadCall { found, rides: InlineKind::of(inner), request, before, tracks };
+    let read = |inner, before| {
+        let finds_own_keys = session.user.as_ref().is_some_and(|user| shows_foreign_keys(user, inner));
+        ReadCall { found, rides: InlineKind::of(inner), request, before, tracks, finds_own_keys }
+    };
     match spec.handler {
         _ if session.transaction.is_some() => Action::Alone(Kind::Queued, found),
         _ if blocking::waits(spec, args) => Action::Alone(Kind::Blocking, found),

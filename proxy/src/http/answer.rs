@@ -86,7 +86,7 @@ impl Failure {
     pub(super) fn unauthorized() -> Self {
         let header = (WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"raft-proxy\""));
         let reason =
-            "a change needs listen.password or an ACL user, as Basic or Bearer credentials".to_owned();
+            "this request needs listen.password or an ACL user, as Basic or Bearer credentials".to_owned();
         Self { status: StatusCode::UNAUTHORIZED, reason, header: Some(header) }
     }
 

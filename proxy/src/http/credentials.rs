@@ -1,4 +1,4 @@
-//! HTTP authentication and authorization. A change requires a user with permission for the equivalent command. Clients
+//! HTTP authentication and authorization. A request needs a user with permission for the equivalent command. Clients
 //! authenticate with Basic credentials, with the password of `default` as a Bearer token, or with a certificate. While
 //! `default` needs no password, only local clients may make changes ([`crate::users::protection`]).
 
@@ -48,16 +48,24 @@ pub(super) async fn login(shared: &Shared, call: &HttpRequest) -> Result<Login, 
     identify(shared, call).await
 }
 
-/// Authenticates a request against this node's users. Recent failed logins from the same address delay it.
+/// Authenticates a request against this node's users.
 pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Result<Login, Failure> {
-    let (config, address, header) = (shared.config.load_full(), call.peer.address.ip(), call.authorization());
-    if header.is_some() {
-        shared.users.guesses.wait(address).await;
-    }
     // A request without credentials needs the current users too: `default` may just have been given a password.
     let not_ready = |_| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "this node's storage is not ready");
     let users = shared.users.now().await.map_err(not_ready)?;
-    let Some(header) = header else { return Ok(certified(&users, &config, call)) };
+    Ok(identify_among(shared, &users, call).await)
+}
+
+/// Authenticates a request for status, which must also be answered while the storage is down.
+pub(super) async fn identify_for_status(shared: &Shared, call: &HttpRequest) -> Login {
+    identify_among(shared, &*shared.users.last_known().await, call).await
+}
+
+/// Recent failed logins from the same address delay the result.
+async fn identify_among(shared: &Shared, users: &Table, call: &HttpRequest) -> Login {
+    let (config, address) = (shared.config.load_full(), call.peer.address.ip());
+    let Some(header) = call.authorization() else { return certified(users, &config, call) };
+    shared.users.guesses.wait(address).await;
     let user = name_and_password(header).and_then(|(name, password)| {
         let user = users.find(&config, if name.is_empty() { DEFAULT } else { &name })?;
         // A `nopass` user accepts any password, so it proves nothing.
@@ -66,7 +74,7 @@ pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Result<Logi
     if user.is_none() && !shared.users.is_open(&config) {
         shared.users.guesses.failed(address);
     }
-    Ok(user.map_or(Login::Wrong, Login::User))
+    user.map_or(Login::Wrong, Login::User)
 }
 
 /// Authenticates a request by its client certificate.

@@ -21,7 +21,7 @@ struct Endpoint {
     method: &'static str,
     /// The accepted query parameters. Others are rejected, so that typos are noticed.
     arguments: &'static [&'static str],
-    /// For an endpoint that changes something or shows data, the equivalent command, whose ACL permission it requires.
+    /// The equivalent command, whose ACL permission it requires. Empty if it is open, or checks permissions itself.
     command: &'static [&'static str],
     about: &'static str,
 }
@@ -40,13 +40,17 @@ impl Endpoint {
     }
 }
 
+/// The commands of the endpoints that only show status. These need no majority and no local client.
+const INFO: &[&str] = &["INFO"];
+const CONFIG_GET: &[&str] = &["CONFIG", "GET"];
+
 const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/", "the list of endpoints"),
     endpoint("GET", "/livez", "200 while the process is alive").taking(&["verbose"]),
     endpoint("GET", "/readyz", "200 if this node can serve clients now")
         .taking(&["verbose", "timeout", "exclude"]),
-    endpoint("GET", "/cluster/status", "the status of this node and its cluster"),
-    endpoint("GET", "/cluster/members", "the members, with the status that each reports"),
+    endpoint("GET", "/cluster/status", "the status of this node and its cluster").needing(INFO),
+    endpoint("GET", "/cluster/members", "the members, with the status that each reports").needing(INFO),
     endpoint("POST", "/cluster/members", "adds a node, or replaces another with it")
         .needing(&["RAFT.NODE", "ADD"]),
     endpoint("DELETE", "/cluster/members", "removes a member")
@@ -61,14 +65,16 @@ const ENDPOINTS: &[Endpoint] = &[
         "GET",
         "/cluster/events",
         "the elections, alarms and membership changes that this node has observed",
-    ),
-    endpoint("GET", "/cluster/health", "all links between the members, and the resulting health"),
+    )
+    .needing(INFO),
+    endpoint("GET", "/cluster/health", "all links between the members, and the resulting health")
+        .needing(INFO),
     endpoint("GET", "/cluster/divergence", "the keys in which the replicas differ").needing(&["KEYS"]),
     endpoint("GET", "/metrics", "metrics in Prometheus's text format"),
     endpoint("GET", "/metrics/history", "earlier values of one metric on this node")
         .taking(&["name", "from", "to", "step"]),
-    endpoint("GET", "/config", "every option; secrets are hidden"),
-    endpoint("GET", "/log-level", "the log levels, by target"),
+    endpoint("GET", "/config", "every option; secrets are hidden").needing(CONFIG_GET),
+    endpoint("GET", "/log-level", "the log levels, by target").needing(CONFIG_GET),
     endpoint("PUT", "/log-level", "changes the log levels").needing(&["CONFIG", "SET"]),
     endpoint("GET", "/ui", "the web console"),
     endpoint("GET", "/ui/state", "what the console shows to the request's user").taking(&["slow_log"]),
@@ -109,7 +115,10 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
         return serve(state, endpoint, call).await;
     }
     let node = node(state)?;
-    let login = credentials::login(node, call).await?;
+    let login = match is_status(endpoint) {
+        true => credentials::identify_for_status(node, call).await,
+        false => credentials::login(node, call).await?,
+    };
     if endpoint.path == console::commands::PATH {
         return console::commands::answer(node, call, &login).await;
     }
@@ -127,9 +136,20 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
     answered
 }
 
+fn is_status(endpoint: &Endpoint) -> bool {
+    [INFO, CONFIG_GET].contains(&endpoint.command)
+}
+
 /// Rejects a request that is unauthorized, or may be a cross-site request.
 fn authorize(shared: &Shared, endpoint: &Endpoint, call: &HttpRequest, login: &Login) -> Result<(), Failure> {
+    let user = credentials::user(shared, login);
+    if is_status(endpoint) {
+        return credentials::permits(&*user.ok_or_else(Failure::unauthorized)?, endpoint.command);
+    }
     origin::check(&shared.config.load(), call, matches!(login, Login::User(_)))?;
+    if endpoint.command == ["KEYS"] && user.is_some_and(|user| !user.sees_all_keys()) {
+        return Err(Failure::new(StatusCode::FORBIDDEN, "this request needs read access to all keys"));
+    }
     let is_replacement = endpoint.command == ["RAFT.NODE", "ADD"] && cluster::is_replacement(call);
     let command = if is_replacement { &["RAFT.NODE", "REPLACE"] } else { endpoint.command };
     credentials::check(shared, call, login, command)

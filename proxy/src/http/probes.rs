@@ -96,11 +96,14 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
     let read = read.err().map(|error| error.text().into_owned());
     let has_leader = status.role == Role::Standalone || status.leader.is_some();
     let unless = |fine: bool, why: &dyn Fn() -> String| (!fine).then(why);
+    // A probe needs no login, and a storage's error may name a key.
+    let is_open = shared.users.is_open(&shared.config.load());
+    let detail = if is_open { health.detail } else { "see /cluster/status".to_owned() };
     vec![
         Check::new("started", None),
         Check::new("leader", unless(has_leader, &|| "this node knows no leader".to_owned())),
         Check::new("linearizable_read", read),
-        Check::new("storage", unless(health.ok, &|| health.detail.clone())),
+        Check::new("storage", unless(health.ok, &|| detail.clone())),
         Check::new("applied_lag", excessive_lag(status.applied, status.last_log)),
         Check::new(
             "loading",

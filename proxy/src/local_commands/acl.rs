@@ -159,14 +159,15 @@ async fn set(shared: &Shared, name: &[u8], rules: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::OK)
 }
 
-/// Applies `CONFIG SET requirepass` to a replicated `default` user. Without one, each node's configuration applies.
+/// Applies `CONFIG SET requirepass` to the stored `default` user, which it creates if necessary.
 pub(super) async fn set_default_password(shared: &Shared, password: &[u8]) -> Outcome<()> {
-    if !shared.users.now().await?.has_default() {
-        return Ok(());
-    }
-    let added = [b">", password].concat();
-    let rules: [&[u8]; 2] = if password.is_empty() { [b"nopass", b""] } else { [b"resetpass", &added] };
-    set(shared, DEFAULT, &rules).await.map(drop)
+    let with_password = |table: &Table| {
+        let mut user =
+            table.users.get(DEFAULT).map_or_else(|| User::of_everybody(""), |user| (**user).clone());
+        user.set_password(password)?;
+        Ok((vec![user], Vec::new()))
+    };
+    change(shared, with_password).await.map(drop)
 }
 
 /// `ACL DELUSER name …`

@@ -1,6 +1,7 @@
 //! `ACL SAVE` and `ACL LOAD`, in Redis's ACL file format.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use adapter::acl::DEFAULT;
 use adapter::durable_file;
@@ -33,14 +34,17 @@ pub(super) async fn save(shared: &Shared) -> Outcome<Reply> {
     let path = path(shared)?;
     let users = newest(shared).await?.all(&shared.config.load());
     let mut text = Vec::new();
-    for user in users.into_values() {
+    for user in users.values() {
         text.extend(user.line());
         text.push(b'\n');
     }
     let written =
         spawn_blocking(move || durable_file::write(&path, &text).map_err(|error| (path, error))).await;
     match written {
-        Ok(Ok(())) => Ok(Reply::OK),
+        Ok(Ok(())) => {
+            shared.users.file_matches(users.into_values().map(Arc::unwrap_or_clone).collect()).await;
+            Ok(Reply::OK)
+        }
         Ok(Err((path, error))) => {
             tracing::warn!(%error, path = %path.display(), "the users cannot be saved");
             Err(NOT_SAVED)
@@ -70,5 +74,6 @@ pub(super) async fn load(shared: &Shared) -> Outcome<Reply> {
         Ok((users.values().cloned().collect(), removed.cloned().collect()))
     })
     .await?;
+    shared.users.file_matches(users.into_values().collect()).await;
     Ok(Reply::OK)
 }

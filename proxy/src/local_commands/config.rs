@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use adapter::command::{arg, glob, text};
+use adapter::command::{glob, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use conf::options::ConfigOption;
@@ -24,11 +24,6 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
         "set" => {
             set(context, &args[2..]).await?;
             context.shared.tracking.shrink().await;
-            // As in Redis, the password is that of the user `default` from then on.
-            let names = |name: &[u8]| arg::is(name, "requirepass") || arg::is(name, "listen.password");
-            if let Some(pair) = args[2..].chunks(2).find(|pair| names(pair[0])) {
-                acl::set_default_password(context.shared, pair[1]).await?;
-            }
             Ok(Reply::OK)
         }
         "rewrite" => rewrite(context).await,
@@ -106,8 +101,14 @@ async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     let (names, mut settings): (Vec<String>, Vec<Setting>) = settings.into_iter().unzip();
     let refusal =
         |refused: Refused| failed(names.get(refused.which).map_or("", String::as_str), &refused.reason);
+    shared.reloader.validate(&settings).map_err(refusal)?;
+    // As in Redis, the password is that of the user `default`.
+    if let Some(password) = settings.iter().find_map(password_of)
+        && (is_replicated(shared).await? || shared.users.now().await?.has_default())
+    {
+        acl::set_default_password(shared, password.as_bytes()).await?;
+    }
     if !of_cluster.is_empty() {
-        shared.reloader.validate(&settings).map_err(refusal)?;
         shared.settings.set(&of_cluster).await?;
         settings.retain(|setting| cluster_wide(setting).is_none());
     }
@@ -117,6 +118,13 @@ async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
 fn cluster_wide(setting: &Setting) -> Option<(&'static ConfigOption, String)> {
     match setting {
         Setting::Option(option, value) if cluster_settings::includes(option) => Some((option, value.clone())),
+        _ => None,
+    }
+}
+
+fn password_of(setting: &Setting) -> Option<&str> {
+    match setting {
+        Setting::Option(option, value) if option.name() == "listen.password" => Some(value),
         _ => None,
     }
 }
@@ -149,9 +157,13 @@ fn names_of_one_option(settings: &[(String, Setting)]) -> Option<&str> {
 /// `CONFIG REWRITE`: saves runtime changes to the configuration file.
 async fn rewrite(context: &Context<'_>) -> Outcome<Reply> {
     let reloader = Arc::clone(&context.shared.reloader);
+    let saves_password = reloader.saved_password().is_none();
     let rewritten = tokio::task::spawn_blocking(move || reloader.rewrite()).await;
     let rewritten = rewritten.map_err(|error| Stop::say(format!("ERR Rewriting config file: {error}")))?;
     rewritten.map_err(|error| Stop::say(format!("ERR {}", plain(&error.to_string()))))?;
+    if saves_password {
+        context.shared.users.password_saved().await;
+    }
     Ok(Reply::OK)
 }
 

@@ -2,11 +2,13 @@
 //! configuration and the cluster version.
 
 use adapter::command::attribution::Attribution;
+use adapter::command::generic::{OWN, shows_foreign_keys};
 use adapter::command::scripting::calls::origin_of;
 use adapter::command::scripting::{self, SCRIPT, ScriptContext};
 use adapter::command::{self, Group, InnerCall, Spec, acl, once, revision};
 use adapter::error::Outcome;
-use adapter::{CommandBuffer, StorageError};
+use adapter::version::WITH_OWN_KEYS;
+use adapter::{CommandBuffer, Stop, StorageError};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
@@ -18,13 +20,16 @@ use crate::users::SessionUser;
 /// Commands that name databases among their arguments.
 const NAMING: &[&str] = &["copy", "move", "swapdb"];
 
+const NOT_NESTED: Stop =
+    Stop::text("NOPERM a user with key patterns may not list keys inside another command");
+
 /// The context that is logged with a command.
 #[derive(Debug, Default)]
 pub(crate) struct LogContext {
     /// Omitted for database 0, unless the command can refer to another.
     database: Option<u8>,
-    /// The argument position of the script command, and its encoded limits.
-    script: Option<(usize, Vec<u8>)>,
+    /// An internal command to insert at an argument position, and its argument: a script's limits, or a user's rights.
+    wrapper: Option<(usize, &'static str, Vec<u8>)>,
     /// The originating connection, if client-side caching needs it.
     author: Option<Attribution>,
     /// The calling ACL user, if its permissions must be checked on apply.
@@ -54,8 +59,16 @@ impl LogContext {
                 || command::nested_call(outer, args)?.is_some_and(|(nested, _)| nested.name == revision::IF);
             let runs =
                 scripting::is_run(spec.name) || script_reads_by_log(spec, user, tracks || is_conditional);
-            let script = runs.then(|| (args.len() - inner.len(), terms(shared, caller, user).encode()));
-            return Ok(Self { database: Some(database), script, ..Self::default() });
+            let wrapper =
+                runs.then(|| (args.len() - inner.len(), SCRIPT, terms(shared, caller, user).encode()));
+            return Ok(Self { database: Some(database), wrapper, ..Self::default() });
+        }
+        if let Some(user) = user.as_ref().filter(|user| shows_foreign_keys(user, spec)) {
+            if inner.len() < args.len() {
+                return Err(NOT_NESTED);
+            }
+            let wrapper = (shared.cluster_version() >= WITH_OWN_KEYS).then(|| (0, OWN, user.rights()));
+            return Ok(Self { wrapper, ..Self::of_read(database) });
         }
         if !NAMING.contains(&spec.name) {
             return Ok(Self::of_read(database));
@@ -81,15 +94,15 @@ impl LogContext {
 
     /// Appends the command and its context to a proposal.
     pub(crate) fn push(&self, commands: &mut CommandBuffer, args: &[&[u8]]) {
-        if self.script.is_none() && self.author.is_none() && self.user.is_none() {
+        if self.wrapper.is_none() && self.author.is_none() && self.user.is_none() {
             return commands.push_in(self.database, args);
         }
         let prefix = prefix(&self.user, false, self.author);
         let mut whole: SmallVec<[&[u8]; 16]> = prefix.iter().map(|arg| &arg[..]).collect();
-        match &self.script {
-            Some((at, terms)) => {
-                let (before, script) = args.split_at((*at).min(args.len()));
-                for part in [before, &[SCRIPT.as_bytes(), terms], script] {
+        match &self.wrapper {
+            Some((at, name, argument)) => {
+                let (before, inner) = args.split_at((*at).min(args.len()));
+                for part in [before, &[name.as_bytes(), argument], inner] {
                     whole.extend_from_slice(part);
                 }
             }
@@ -104,7 +117,8 @@ impl LogContext {
 /// Whether a read-only script must go through the log. Only there are its user's permissions checked, and its tracked
 /// reads ordered against writes.
 pub(crate) fn script_reads_by_log(spec: &Spec, user: &SessionUser, tracks: bool) -> bool {
-    (user.is_some() || tracks) && scripting::is_reading_run(spec.name)
+    (tracks || user.as_ref().is_some_and(|user| !user.may_do_everything()))
+        && scripting::is_reading_run(spec.name)
 }
 
 /// The arguments that attribute a logged command to its user and connection. With `checks`, permissions are checked on
@@ -126,8 +140,8 @@ pub(crate) fn with_script_limits(
     while commands.next_into(&mut args)? {
         let is_script = command::resolve(&args).is_ok_and(|spec| scripting::is_reading_run(spec.name));
         // The scripts of a restricted user have their limits already.
-        let script = is_script.then(|| (0, terms(shared, caller, &None).encode()));
-        LogContext { database: commands.database(), script, ..LogContext::default() }
+        let wrapper = is_script.then(|| (0, SCRIPT, terms(shared, caller, &None).encode()));
+        LogContext { database: commands.database(), wrapper, ..LogContext::default() }
             .push(&mut limited, &args);
     }
     Ok(limited)

@@ -251,19 +251,24 @@ impl Tracking {
         }
     }
 
-    /// Sends `BCAST` clients one invalidation per prefix.
+    /// Sends `BCAST` clients one invalidation per prefix, with the keys that their users see.
     fn broadcast(&self, prefixes: &Prefixes, changed: BTreeMap<Bytes, Changed>) {
         for (prefix, keys) in changed {
             let whole = Invalidation::of_keys(keys.keys().cloned());
             for connection in prefixes.connections(&prefix) {
                 let Some(client) = self.tracker(connection, |tracks| tracks.broadcasts) else { continue };
                 let is_own = |by: &Option<u64>| *by == Some(connection);
-                if !keys.values().any(is_own) || !self.is_quiet(connection) {
+                let is_quiet = keys.values().any(is_own) && self.is_quiet(connection);
+                let limited = client.shown().user.clone().filter(|user| !user.sees_all_keys());
+                if !is_quiet && limited.is_none() {
                     self.tell(&client, &whole);
                     continue;
                 }
-                let others: Vec<Bytes> =
-                    keys.iter().filter(|(_, by)| !is_own(by)).map(|(key, _)| key.clone()).collect();
+                let others = keys.iter().filter(|(_, by)| !is_quiet || !is_own(by)).map(|(key, _)| key);
+                let others: Vec<Bytes> = others
+                    .filter(|key| limited.as_ref().is_none_or(|user| user.sees(key)))
+                    .cloned()
+                    .collect();
                 if !others.is_empty() {
                     self.tell(&client, &Invalidation::of_keys(others));
                 }

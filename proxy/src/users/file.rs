@@ -5,8 +5,9 @@ use std::io;
 use std::path::Path;
 
 use adapter::Stop;
-use adapter::acl::{self, User};
+use adapter::acl::{self, DEFAULT, User};
 use bytes::Bytes;
+use conf::config::Listen;
 use conf::text_file;
 
 use crate::telemetry::redacted;
@@ -30,6 +31,24 @@ pub(crate) enum FileError {
 pub(crate) fn read(path: &Path) -> Result<BTreeMap<Bytes, User>, FileError> {
     let text = text_file::read(path, MAX_BYTES);
     parse(path, &text.map_err(|error| FileError::Read(path.display().to_string(), error))?)
+}
+
+/// The users of `listen.acl_file`, if it is set. A file that would leave the node open against its configuration is an
+/// error.
+pub(crate) fn read_configured(listen: &Listen) -> Result<Option<BTreeMap<Bytes, User>>, String> {
+    let Some(path) = &listen.acl_file else { return Ok(None) };
+    let users = read(path).map_err(|error| error.to_string())?;
+    let opens = users.get(DEFAULT).is_some_and(|default| default.is_on && default.has_no_password);
+    match listen.password.is_empty() {
+        true if users.is_empty() => {
+            Err(format!("{} defines no user; add one, or set listen.password", path.display()))
+        }
+        false if opens => {
+            Err("gives the default user `nopass`, which contradicts listen.password; remove one of them"
+                .to_owned())
+        }
+        _ => Ok(Some(users)),
+    }
 }
 
 fn parse(path: &Path, text: &[u8]) -> Result<BTreeMap<Bytes, User>, FileError> {

@@ -8,16 +8,18 @@
 //! users, and catches up with the log before other commands (`learn_users` in [`connection`](crate::connection)).
 //!
 //! Until it is modified, the `default` user is unrestricted, and its password is each node's `listen.password`.
+//! [`edits`] applies later changes of that option and of the ACL file.
 
 mod commit;
 mod denials;
+mod edits;
 pub(crate) mod file;
 mod pending;
 pub(crate) mod protection;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use adapter::acl::{DEFAULT, User};
@@ -35,6 +37,7 @@ use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::Clients;
+use crate::config::reload::Reloader;
 use crate::resp::errors::RespError;
 pub(crate) use denials::{Denials, Place, Reason};
 pub(crate) use pending::Pending;
@@ -57,7 +60,9 @@ pub(crate) struct Users {
     /// Serializes reloads of `table`.
     reading: Mutex<()>,
     pending: ArcSwapOption<Pending>,
-    /// Held while the pending users are committed.
+    /// The source of [`edits`], in a server that has a data directory.
+    reloader: OnceLock<Arc<Reloader>>,
+    /// Held while the pending users or the edits are committed.
     committing: Mutex<()>,
     /// Whether this node has caught up with the log since it started. Until then its users may be outdated.
     has_caught_up: AtomicBool,
@@ -191,6 +196,7 @@ impl Users {
             table,
             reading: Mutex::default(),
             pending: ArcSwapOption::empty(),
+            reloader: OnceLock::new(),
             committing: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             denials,
@@ -198,8 +204,10 @@ impl Users {
         }
     }
 
-    /// Enforces users that are not in the log yet. Must be called before the first connection.
-    pub(crate) fn enforce(&self, pending: Pending) {
+    /// Enforces users that are not in the log yet, and follows the configuration. Must be called before the first
+    /// connection.
+    pub(crate) fn enforce(&self, pending: Pending, reloader: Arc<Reloader>) {
+        self.reloader.get_or_init(|| reloader);
         if !pending.is_empty() {
             let users = pending.enforced(0).map(|user| (user.name.clone(), Arc::new(user.clone()))).collect();
             self.table.store(Arc::new(Table { users, ..Table::default() }));
@@ -257,6 +265,11 @@ impl Users {
         Ok(table)
     }
 
+    /// Like [`Self::now`], but falls back to the users that were last read.
+    pub(crate) async fn last_known(&self) -> Arc<Table> {
+        self.now().await.unwrap_or_else(|_| self.table.load_full())
+    }
+
     /// The version and the users in this node's storage.
     async fn stored(&self) -> Outcome<(u64, Vec<User>)> {
         match self.handle.adapter().read(0, vec![Bytes::from_static(acl::ALL.as_bytes())], 0).await.reply {
@@ -297,7 +310,7 @@ impl Users {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Catches up with the log once after startup, and commits any pending users.
+    /// Catches up with the log once after startup, and commits any pending users and edits.
     pub(crate) async fn learn(&self) -> Outcome<()> {
         if !self.has_caught_up() {
             // A standalone node is always current.
@@ -307,6 +320,7 @@ impl Users {
             self.commit_pending().await.inspect_err(|error| {
                 tracing::warn!(?error, "the users of listen.acl_file or reset-access are not committed yet");
             })?;
+            self.commit_edits().await?;
             self.has_caught_up.store(true, Ordering::Release);
             self.heard.change();
         }
@@ -318,17 +332,18 @@ impl Users {
         tokio::join!(self.catch_up(), self.follow_log(clients));
     }
 
-    /// Retries until this node has caught up, which makes earlier connections recheck their credentials.
+    /// Retries until this node has caught up, which makes earlier connections recheck their credentials. Then
+    /// commits the edits that each reload finds.
     async fn catch_up(&self) {
         while self.learn().await.is_err() {
             sleep(RETRY_DELAY).await;
         }
-        let path = self.config.load().listen.acl_file.clone();
-        let has_users = path.is_some_and(|path| file::read(&path).is_ok_and(|users| !users.is_empty()));
-        if has_users && self.now().await.is_ok_and(|table| table.version == 0) {
-            tracing::warn!(
-                "the users of listen.acl_file are not in effect in this existing cluster; run ACL LOAD"
-            );
+        while let Some(reloader) = self.reloader.get() {
+            reloader.reloaded.notified().await;
+            while let Err(error) = self.commit_edits().await {
+                tracing::warn!(?error, "edits of listen.acl_file or listen.password are not committed yet");
+                sleep(RETRY_DELAY).await;
+            }
         }
     }
 

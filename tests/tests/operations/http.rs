@@ -68,7 +68,8 @@ fn a_node_that_waits_for_its_peers_is_live_but_not_ready() {
     let status = http::get(cluster.http(0), "/cluster/status");
     assert_eq!((status.status, status.json()["error"].is_string()), (503, true));
     assert_eq!(http::get(cluster.http(0), "/metrics").status, 200);
-    assert_eq!(http::get(cluster.http(0), "/config").status, 200);
+    // It cannot know yet whether that needs a login.
+    assert_eq!(http::get(cluster.http(0), "/config").status, 503);
 }
 
 #[test]
@@ -182,7 +183,7 @@ fn authorized_users_change_membership_and_the_log_level() {
     let used = http::call(address, "POST", "/cluster/members", &token, &other);
     assert_eq!(used.status, 409, "{used:?}");
     let ids = |index: usize| -> Vec<u64> {
-        let members = http::get(cluster.http(index), "/cluster/members").json();
+        let members = http::call(cluster.http(index), "GET", "/cluster/members", &token, "").json();
         members["members"].as_array().unwrap().iter().map(|member| member["id"].as_u64().unwrap()).collect()
     };
     assert_eq!(ids(1), [1, 2, 3]);
@@ -194,7 +195,10 @@ fn authorized_users_change_membership_and_the_log_level() {
     let level = |body: &str| http::call(address, "PUT", "/log-level", &token, body);
     let changed = level(r#"{"level": "info,raft=warn"}"#);
     assert_eq!((changed.status, &changed.json()["level"]), (200, &json!("info,raft=warn")), "{changed:?}");
-    assert_eq!(http::get(address, "/log-level").json(), json!({ "level": "info,raft=warn" }));
+    assert_eq!(
+        http::call(address, "GET", "/log-level", &token, "").json(),
+        json!({ "level": "info,raft=warn" })
+    );
     let wrong = level(r#"{"level": "raft=loud"}"#);
     assert_eq!(wrong.status, 400, "{wrong:?}");
     assert_eq!(http::call(address, "PUT", "/log-level", &[], "{}").status, 401);
@@ -206,16 +210,28 @@ fn no_secret_is_shown() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &settings).with_http();
     cluster.launch(0);
     cluster.wait_until_ready(0);
-    let config = http::get(cluster.http(0), "/config");
-    let shown = config.json();
+    let get = |path| {
+        http::call(cluster.http(0), "GET", path, &[("Authorization", "Bearer a-password-of-the-tests")], "")
+    };
+    let shown = get("/config").json();
     assert_eq!(shown["listen"]["password"], json!("(secret)"));
     assert_eq!(shown["cluster"]["secret"], json!("(secret)"));
     assert_eq!(shown["storage"]["password"], json!(""));
     assert_eq!(shown["raft"]["keep_entries"], json!("77"));
     for path in ["/config", "/metrics", "/cluster/status", "/cluster/members", "/cluster/health", "/"] {
-        let answer = http::get(cluster.http(0), path);
-        assert!(!answer.body.contains(SECRET) && !answer.body.contains("a-password"), "{path}");
+        let answer = get(path);
+        assert!(
+            answer.status == 200 && !answer.body.contains(SECRET) && !answer.body.contains("a-password"),
+            "{path}"
+        );
     }
+    // Without a login, only the probes, the metrics and the console's own files answer.
+    let endpoints = get("/").json();
+    let readable =
+        endpoints["endpoints"].as_array().unwrap().iter().filter(|endpoint| endpoint["method"] == "GET");
+    let paths = readable.map(|endpoint| endpoint["path"].as_str().unwrap());
+    let open: Vec<_> = paths.filter(|path| http::get(cluster.http(0), path).status != 401).collect();
+    assert_eq!(open, ["/", "/livez", "/readyz", "/metrics", "/metrics/history", "/ui", "/ui/state"]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use adapter::command::arg;
 use adapter::command::attribution::Attribution;
+use adapter::command::generic::OWN;
 use adapter::{CommandBuffer, ReadOutcome, Reply, Spec};
 use bytes::Bytes;
 use conf::Consistency;
@@ -25,6 +26,7 @@ use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
+use crate::users::SessionUser;
 
 /// An entry is proposed once it reaches this size, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;
@@ -97,13 +99,16 @@ pub(crate) struct ReadCall {
     pub(crate) before: usize,
     /// Whether `CLIENT TRACKING` records its keys.
     pub(crate) tracks: bool,
+    /// Whether it lists keys for a user with key patterns.
+    pub(crate) finds_own_keys: bool,
 }
 
 impl ReadCall {
     /// Owned arguments, for an asynchronous read.
-    fn args(self, requests: &Requests) -> Vec<Bytes> {
+    fn args(self, requests: &Requests, user: &SessionUser) -> Vec<Bytes> {
         let mut args = requests.shared_args(self.request);
-        args.drain(..self.before);
+        let limited = user.as_ref().filter(|_| self.finds_own_keys);
+        args.splice(..self.before, limited.into_iter().flat_map(|user| [OWN.into(), user.rights().into()]));
         args
     }
 
@@ -251,7 +256,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let scripts = calls.iter().filter(|call| {
             requests.args(call.request).nth(call.before).is_some_and(|name| arg::is(name, "eval_ro"))
         });
-        let scripts: Vec<_> = scripts.map(|call| call.args(requests)).collect();
+        let user = self.caller.session.user.clone();
+        let scripts: Vec<_> = scripts.map(|call| call.args(requests, &user)).collect();
         if !scripts.is_empty() {
             Box::pin(script_cache::add(&self.caller.shared, scripts)).await;
         }
@@ -261,7 +267,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let shared = Arc::clone(&self.caller.shared);
         // SELECT ends a group.
         let database = self.caller.session.database;
-        let begin = |call: &ReadCall| shared.handle.adapter().read(database, call.args(requests), now_ms);
+        let begin =
+            |call: &ReadCall| shared.handle.adapter().read(database, call.args(requests, &user), now_ms);
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
         let mut slice = TimeSlice::begin(&shared.slices).await;
@@ -337,16 +344,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         now_ms: u64,
     ) -> ReadOutcome {
         let (adapter, database) = (self.caller.shared.handle.adapter(), self.caller.session.database);
-        if let Some(outcome) = adapter.read_now(database, &call.borrowed_args(requests), now_ms) {
+        let user = &self.caller.session.user;
+        if !call.finds_own_keys
+            && let Some(outcome) = adapter.read_now(database, &call.borrowed_args(requests), now_ms)
+        {
             return outcome;
         }
         if !later.is_empty() && adapter.has_slow_disk() {
             let calls = std::iter::once(&call).chain(later).take(READS_AT_ONCE);
-            let calls =
-                Vec::from_iter(calls.map(|call| adapter::ReadCall { database, args: call.args(requests) }));
+            let calls = Vec::from_iter(
+                calls.map(|call| adapter::ReadCall { database, args: call.args(requests, user) }),
+            );
             adapter.preload(&calls).await;
         }
-        adapter.read(database, call.args(requests), now_ms).await
+        adapter.read(database, call.args(requests, user), now_ms).await
     }
 }
 

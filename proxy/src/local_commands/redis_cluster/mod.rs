@@ -107,7 +107,11 @@ async fn get_keys(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     if !(0..i64::from(SLOTS)).contains(&slot) || most < 0 {
         return Err(INVALID_SLOT_OR_COUNT);
     }
-    Ok(look_into(context, &[args[2], args[3]]).await)
+    let mut reply = look_into(context, &[args[2], args[3]]).await;
+    if let (Reply::Array(keys), Some(user)) = (&mut reply, &context.session.user) {
+        keys.retain(|key| matches!(key, Reply::Bulk(key) if user.sees(key)));
+    }
+    Ok(reply)
 }
 
 /// Reads a slot's keys from local storage, without a read barrier.

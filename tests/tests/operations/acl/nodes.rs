@@ -188,6 +188,7 @@ fn a_node_that_gets_a_snapshot_knows_the_users() {
 fn users_are_created_by_ctl_and_loaded_from_a_file() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     let file = cluster.dir().join("users.acl");
+    std::fs::write(&file, "user default on nopass ~* &* +@all\n").unwrap();
     cluster.nodes[0].set("listen.acl_file", file.to_str().unwrap());
     cluster.launch_all();
     let port = cluster.ports()[0];
@@ -321,4 +322,43 @@ fn a_restarted_node_enforces_revocations_made_while_it_was_down() {
         assert_eq!(format!("{:?}", client.receive()), "-NOAUTH Authentication required.");
     }
     assert_eq!(admin.ask("GET key"), "\"secret\"");
+}
+
+#[test]
+fn a_user_with_key_patterns_lists_only_its_own_keys() {
+    engine::on_each(|engine| {
+        let cluster = Cluster::start(&[engine]);
+        let mut admin = cluster.client(0);
+        admin.pipeline(&Vec::from_iter((0..200).map(|number| format!("SET {{s}}other:{number} 1"))));
+        admin.check(&[("ACL SETUSER shop on >pw ~shop:* +@all", "+OK")]);
+        let mut shop = login(cluster.ports()[0], "shop");
+        shop.check(&[
+            ("KEYS *", "[]"),
+            ("EVAL return(redis.call('RANDOMKEY')==false) 0", ":1"),
+            ("SET shop:{s} 1", "+OK"),
+        ]);
+        let (key, keys) = (r#""shop:{s}""#, r#"["shop:{s}"]"#);
+        let slot = admin.ask("CLUSTER KEYSLOT s").replace(':', "");
+        shop.check(&[
+            ("KEYS *", keys),
+            ("RAFT.READ eventual KEYS *", keys),
+            ("SCAN 0 COUNT 1000", &format!(r#"["0", {keys}]"#)),
+            ("RANDOMKEY", key),
+            (&format!("CLUSTER GETKEYSINSLOT {slot} 1000"), keys),
+            ("EVAL return(redis.call('KEYS','*')) 0", keys),
+            ("EVAL_RO return(redis.call('RANDOMKEY')) 0", key),
+        ]);
+        // With a write, a transaction runs in the log.
+        for first in ["EXISTS shop:{s}", "INCRBY shop:{s} 0"] {
+            let replies = shop.pipeline(&["MULTI", first, "KEYS *", "RANDOMKEY", "EXEC"]);
+            assert_eq!(format!("{:?}", replies[4]), format!("[:1, {keys}, {key}]"));
+        }
+        let nested = shop.ask("RAFT.IF shop:none 0 KEYS *");
+        assert!(nested.starts_with("-NOPERM"), "{nested}");
+
+        shop.call_ok(&[b"HELLO", b"3"]);
+        shop.check(&[("CLIENT TRACKING ON BCAST", "+OK")]);
+        admin.check(&[("MSET other 1 shop:{s} 2", "+OK")]);
+        assert_eq!(format!("{:?}", shop.receive().items()[1]), keys);
+    });
 }

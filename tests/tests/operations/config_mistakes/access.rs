@@ -32,10 +32,10 @@ fn a_new_cluster_enforces_its_acl_file_from_the_first_connection() {
     cluster.launch_each();
     log_in(&cluster, 0, "admin pw").check(&[("SET k v", "+OK"), ("ACL SETUSER admin resetpass >new", "+OK")]);
     (0..3).for_each(|index| assert_closed(&cluster, index));
-    // A restart does not read the file again.
-    fs::write(path, "user default on nopass ~* +@all\n").unwrap();
+    // A line that has not changed undoes nothing.
+    fs::write(path, format!("{USERS}user app on >app +@all\n")).unwrap();
     cluster.restart(0);
-    log_in(&cluster, 0, "admin new");
+    log_in(&cluster, 0, "admin new").check(&[("AUTH app app", "+OK")]);
     assert_closed(&cluster, 0);
 }
 
@@ -61,13 +61,62 @@ fn a_cluster_founded_by_init_and_a_stand_alone_node_take_their_acl_file() {
 }
 
 #[test]
-fn an_existing_cluster_is_not_changed_by_an_acl_file_and_says_so() {
-    let (mut cluster, path) = with_file(1, "listen.acl_file", "");
-    cluster.launch_all();
-    cluster.stop(0);
-    fs::write(path, USERS).unwrap();
-    cluster.launch_all();
-    cluster.wait_for_log(0, "are not in effect in this existing cluster; run ACL LOAD");
+fn edits_of_an_acl_file_take_effect_at_a_start_or_a_reload() {
+    let (ann, bob) = ("user ann on >ann +@all\n", "user bob on >bob +@all\n");
+    let (mut cluster, path) = with_file(3, "listen.acl_file", [USERS, ann, bob].concat());
+    cluster.launch_each();
+    let mut admin = log_in(&cluster, 2, "admin pw");
+    (0..2).for_each(|index| drop(log_in(&cluster, index, "admin pw")));
+    admin.check(&[("ACL SETUSER eve", "+OK")]);
+    fs::write(&path, [USERS, bob].concat()).unwrap();
+    cluster.restart(0);
+    log_in(&cluster, 0, "admin pw");
+    admin.check(&[("ACL USERS", r#"["admin", "bob", "default", "eve"]"#)]);
+
+    fs::write(&path, "").unwrap();
+    cluster.signal(1, Signal::SIGHUP);
+    cluster.wait_for_log(1, "the users stay as they are");
+    fs::write(&path, USERS).unwrap();
+    cluster.signal(1, Signal::SIGHUP);
+    wait_for("the removal", || admin.ask("ACL USERS") == r#"["admin", "default", "eve"]"#);
+
+    // What a node has saved itself is no edit.
+    admin.check(&[("ACL SAVE", "+OK"), ("ACL DELUSER eve", ":1")]);
+    cluster.restart(2);
+    log_in(&cluster, 2, "admin pw").check(&[("ACL USERS", r#"["admin", "default"]"#)]);
+}
+
+#[test]
+fn a_new_password_takes_effect_on_every_node() {
+    let (mut cluster, path) = with_file(3, "config", PASSWORD);
+    cluster.launch_each();
+    let assert_password = |cluster: &Cluster, now: &str, before: &str| {
+        for index in 0..3 {
+            wait_for(now, || connect(cluster, index).ask(&format!("AUTH {now}")) == "+OK");
+            assert!(log_in(cluster, index, now).ask(&format!("AUTH {before}")).starts_with("-WRONGPASS"));
+        }
+    };
+    log_in(&cluster, 0, "pw").check(&[("CONFIG SET requirepass set", "+OK")]);
+    cluster.restart(0);
+    assert_password(&cluster, "set", "pw");
+
+    log_in(&cluster, 0, "set").check(&[("ACL SETUSER default nopass", "+OK")]);
+    fs::write(&path, PASSWORD.replace("pw", "reloaded")).unwrap();
+    cluster.signal(1, Signal::SIGHUP);
+    wait_for("a password", || connect(&cluster, 0).ask("PING") == NO_AUTH);
+    assert_password(&cluster, "reloaded", "set");
+
+    for text in [&PASSWORD.replace("pw", "restarted"), ""] {
+        fs::write(&path, text).unwrap();
+        cluster.restart(2);
+        assert_password(&cluster, "restarted", "reloaded");
+    }
+}
+
+#[test]
+fn a_joining_node_does_not_apply_its_acl_file_and_says_so() {
+    let mut cluster = Cluster::start(&[Embedded]);
+    fs::write(cluster.dir().join("file"), USERS).unwrap();
     let joiner = cluster.add(Embedded);
     let (file, seed) = (cluster.dir().join("file"), format!("127.0.0.1:{}", cluster.nodes[0].raft_port));
     cluster.nodes[joiner].set("listen.acl_file", file.to_str().unwrap());
@@ -78,11 +127,16 @@ fn an_existing_cluster_is_not_changed_by_an_acl_file_and_says_so() {
 }
 
 #[test]
-fn an_unusable_acl_file_stops_a_new_cluster() {
+fn an_unusable_acl_file_stops_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let text = "[cluster]\nenabled = false\n[listen]\nacl_file = \"users.acl\"\n";
-    assert_says(run("check", dir.path(), text), 0, "users.acl does not exist");
-    assert_says(run("serve", dir.path(), format!("{text}protected_mode = false")), 64, "does not exist");
+    fs::write(dir.path().join("users.acl"), USERS).unwrap();
+    assert_says(run("serve", dir.path(), text), 0, "ready for clients");
+    fs::remove_file(dir.path().join("users.acl")).unwrap();
+    assert_says(run("check", dir.path(), text), 64, "users.acl': No such file");
+    assert_says(run("serve", dir.path(), text), 64, "users.acl': No such file");
+    fs::write(dir.path().join("users.acl"), "# none\n").unwrap();
+    assert_says(run("serve", dir.path(), text), 64, "users.acl defines no user");
     fs::write(dir.path().join("users.acl"), "user default on nopass +@all").unwrap();
     assert_says(
         run("serve", dir.path(), format!("{text}password = \"pw\"")),
@@ -176,13 +230,14 @@ fn the_acl_file_survives_the_adoption_of_a_kiwis_data() {
 
 #[test]
 fn a_member_that_rejoins_after_losing_its_data_does_not_change_the_users() {
-    let (mut cluster, path) = with_file(3, "listen.acl_file", "");
-    cluster.form();
+    let mut cluster = Cluster::start(&[Embedded; 3]);
     wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
     cluster.settle();
     cluster.stop(0);
     fs::remove_dir_all(cluster.data_dir(0)).unwrap();
-    fs::write(path, USERS).unwrap();
+    let path = cluster.dir().join("file");
+    fs::write(&path, USERS).unwrap();
+    cluster.nodes[0].set("listen.acl_file", path.to_str().unwrap());
     cluster.launch(0);
     cluster.wait_for_log(0, "run ACL LOAD");
     wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
