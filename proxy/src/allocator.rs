@@ -25,3 +25,10 @@ pub(crate) fn keep_freed_memory(milliseconds: u16) {
         mimalloc::option_set(mi_option_purge_delay, SECOND.saturating_mul(milliseconds.into()) / 1000);
     }
 }
+
+/// Returns the freed memory whose time is up to the kernel, or with `all` the rest too. mimalloc has no timer, so an idle
+/// process would keep it for ever. This can take as long as it takes the kernel to unmap the pages.
+pub(crate) async fn purge(all: bool) {
+    // Fails only while the runtime shuts down.
+    let _ = tokio::task::spawn_blocking(move || mimalloc::collect(all)).await;
+}

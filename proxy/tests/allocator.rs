@@ -8,7 +8,7 @@ mod allocator;
 
 use std::hint::black_box;
 
-use allocator::configure;
+use allocator::{configure, purge};
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
@@ -18,6 +18,7 @@ fn buffer(bytes: usize) -> Vec<u8> {
 }
 
 fn resident_after_purge() -> usize {
+    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(purge(true));
     mimalloc::collect(true);
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let field = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();

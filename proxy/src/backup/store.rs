@@ -165,8 +165,8 @@ impl Store {
         }
     }
 
-    /// Gives a file and its directories the group and the group permissions of the destination, so that the next leader
-    /// can use them under another user.
+    /// If the destination's group can write to it, gives that group a file and its directories, so that the next leader can
+    /// use them under another user. Otherwise makes them private.
     fn share(&self, name: &str) {
         let Some(root) = &self.directory else { return };
         for path in root.join(name).ancestors().take_while(|path| path != root) {
@@ -204,9 +204,16 @@ fn inherit_group(root: &std::path::Path, path: &std::path::Path) -> io::Result<(
     // Other members can write to the directory, so a link must not be followed.
     let file = std::fs::File::options().read(true).custom_flags(nix::libc::O_NOFOLLOW).open(path)?;
     let (root, own) = (root.metadata()?, file.metadata()?);
-    let mode = own.mode() | root.mode() & if own.is_dir() { 0o2070 } else { 0o060 };
-    if mode != own.mode() {
-        fchown(&file, None, Some(root.gid()))?;
+    let group = match root.mode() & 0o020 {
+        0 => 0,
+        _ => root.mode() & if own.is_dir() { 0o070 } else { 0o060 },
+    };
+    // Without the set-group-ID bit, which systemd's `RestrictSUIDSGID` forbids.
+    let mode = own.mode() & 0o700 | group;
+    if mode != own.mode() & 0o777 {
+        if group != 0 {
+            fchown(&file, None, Some(root.gid()))?;
+        }
         file.set_permissions(std::fs::Permissions::from_mode(mode))?;
     }
     Ok(())
@@ -351,10 +358,10 @@ mod tests {
     }
 
     #[test]
-    fn files_and_directories_inherit_the_group_permissions() {
+    fn files_and_directories_are_private_unless_the_group_can_write() {
         nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o077));
         for (root, of_directory, of_file) in
-            [(0o2775, 0o2770, 0o660), (0o750, 0o750, 0o640), (0o700, 0o700, 0o600)]
+            [(0o2775, 0o770, 0o660), (0o770, 0o770, 0o660), (0o755, 0o700, 0o600), (0o700, 0o700, 0o600)]
         {
             let directory = tempfile::tempdir().unwrap();
             std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(root)).unwrap();

@@ -20,16 +20,18 @@ fn group_memory(cgroup: &str, mounts: &Path) -> Option<u64> {
     let files = cgroup.lines().flat_map(|line| {
         let mut fields = line.splitn(3, ':').skip(1);
         let (controllers, path) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
-        let (root, file) = match controllers {
-            "" => (mounts.to_owned(), "memory.max"),
+        let (root, files): (_, &[&str]) = match controllers {
+            // Above `memory.high`, the kernel throttles the process.
+            "" => (mounts.to_owned(), &["memory.max", "memory.high"]),
             _ if controllers.split(',').any(|name| name == "memory") => {
-                (mounts.join(controllers), "memory.limit_in_bytes")
+                (mounts.join(controllers), &["memory.limit_in_bytes"])
             }
             _ => return Vec::new(),
         };
         let groups = Path::new(path).ancestors();
         let groups = groups.map(|group| group.strip_prefix("/").unwrap_or(group));
-        groups.map(|group| root.join(group).join(file)).collect()
+        let groups = groups.map(|group| root.join(group));
+        groups.flat_map(|group| files.iter().map(move |file| group.join(file))).collect()
     });
     let limits = files.filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok());
     limits.min()
@@ -51,6 +53,7 @@ mod tests {
         for (file, limit) in [
             ("pod/memory.max", "500\n"),
             ("pod/node/memory.max", "max\n"),
+            ("pod/throttled/memory.high", "200\n"),
             ("memory/memory.limit_in_bytes", "900\n"),
             ("memory/pod/memory.limit_in_bytes", "400\n"),
             ("memory/pod/node/memory.limit_in_bytes", "9223372036854771712\n"),
@@ -62,6 +65,7 @@ mod tests {
         }
         for (cgroup, limit) in [
             ("0::/pod/node\n", Some(500)),
+            ("0::/pod/throttled\n", Some(200)),
             ("5:cpu:/\n4:memory:/pod/node\n0::/\n", Some(400)),
             ("4:cpu,memory:/node\n", Some(300)),
             // A container sees its own group as the root.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::allocator::keep_freed_memory;
+use crate::allocator::{keep_freed_memory, purge};
 use crate::metrics::resident_bytes;
 
 /// Below this budget, transparent huge pages and freed memory take too large a part of it.
@@ -32,11 +32,12 @@ pub(crate) fn tune_allocator(budget: Option<u64>) {
     }
 }
 
-/// Returns freed memory sooner while the process exceeds its budget.
+/// Returns freed memory when its time is up, which is sooner while the process exceeds its budget.
 pub(crate) async fn enforce(budget: Option<u64>, available: Option<u64>) {
-    while budget.is_some() {
+    loop {
         keep_freed_memory(milliseconds_to_keep(budget, available, resident_bytes()));
         tokio::time::sleep(CHECK_INTERVAL).await;
+        purge(false).await;
     }
 }
 

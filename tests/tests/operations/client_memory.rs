@@ -290,3 +290,20 @@ fn client_list_shows_pending_output_until_it_is_read() {
         });
     }
 }
+
+#[test]
+fn the_memory_of_a_large_reply_returns_by_itself_or_on_request() {
+    // The allocator keeps freed memory for one second under the small budget, and ten times as long as the test waits otherwise.
+    for (budget, delay, request) in [("1GiB", "1000", None), ("4GiB", "60000", Some("MEMORY PURGE"))] {
+        let mut node = Solo::prepare(&[("node.cache_memory", budget)]).env("MIMALLOC_PURGE_DELAY", delay);
+        node.launch();
+        node.wait();
+        let (mut client, before) = (node.client(), node.memory("VmRSS"));
+        client.call_ok(&[b"ECHO", &vec![b'x'; BOUND]]);
+        drop(client);
+        wait_for("the memory to return", || {
+            request.inspect(|request| node.client().check(&[(request, "+OK")]));
+            node.memory("VmRSS") < before + BOUND as u64 / 2
+        });
+    }
+}

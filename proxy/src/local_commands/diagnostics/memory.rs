@@ -14,8 +14,11 @@ pub(super) async fn run(context: &Context<'_>, name: &str) -> Outcome<Reply> {
         "stats" => stats(context).await,
         "doctor" => Reply::Verbatim(report(&Memory::now(context.shared)).into()),
         "malloc-stats" => Reply::bulk(b"Stats not supported for the current allocator"),
-        // `MEMORY PURGE` has nothing to do: the allocator releases free memory itself.
-        _ => Reply::OK,
+        // `MEMORY PURGE`
+        _ => {
+            crate::allocator::purge(true).await;
+            Reply::OK
+        }
     })
 }
 
