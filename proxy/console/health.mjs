@@ -72,7 +72,7 @@ export function verdict(cluster) {
   }
   return {
     tone: first.severity === 'critical' ? 'bad' : 'warn',
-    title: UNAVAILABLE[first.name] ?? RESTRICTED[first.name] ?? 'Degraded',
+    title: UNAVAILABLE[first.name] ?? RESTRICTED[first.name] ?? (first.severity === 'info' ? 'Healthy' : 'Degraded'),
     detail: conditions.map(({ node, message, remedy }) => `${node === null ? capital(message) : `Node ${node}: ${message}`} (${remedy}).`).join(' '),
     canChange: !isStandalone && !(first.name in UNAVAILABLE),
   };

@@ -5,6 +5,8 @@ use super::Condition;
 /// The cluster does not accept ordinary writes, and nobody has asked for that.
 pub(crate) const CRITICAL: &str = "critical";
 const WARNING: &str = "warning";
+/// Needs attention in time. The cluster is healthy, so a script that waits for that can go on.
+pub(crate) const INFO: &str = "info";
 
 /// A name, a severity, and the page of the manual with the remedy.
 #[derive(Clone, Copy)]
@@ -31,9 +33,10 @@ pub(super) const BACKUP_FAILING: Kind =
 pub(super) const RESTORE_CHECK_FAILED: Kind =
     Kind("restore-check-failed", WARNING, "docs/backup.md#test-restores");
 pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/export.md");
+pub(super) const NOT_FINALIZED: Kind = Kind("not-finalized", INFO, "docs/upgrading.md#rolling-upgrade");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 18] = [
+pub(super) const ALL: [Kind; 19] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -52,6 +55,7 @@ pub(super) const ALL: [Kind; 18] = [
     BACKUP_FAILING,
     RESTORE_CHECK_FAILED,
     REPLICA_REFUSED,
+    NOT_FINALIZED,
 ];
 
 impl Kind {

@@ -12,7 +12,7 @@ use super::{Condition, kind};
 const TOO_BUSY: Duration = Duration::from_secs(1);
 
 pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
-    let mut found = Vec::from_iter(unavailability(members));
+    let mut found = Vec::from_iter(unavailability(members).into_iter().chain(not_finalized(members)));
     for &MemberStatus { id, ref node, .. } in members {
         let Some(node) = node else {
             found.push(kind::MEMBER_DOWN.on(id, "unreachable"));
@@ -37,6 +37,18 @@ pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
         found.extend((node.busy.duration() >= Some(TOO_BUSY)).then(|| kind::BUSY.on(id, node.busy)));
     }
     found
+}
+
+/// Every member runs a release with a newer cluster version.
+fn not_finalized(members: &[MemberStatus]) -> Option<Condition> {
+    let nodes: Vec<_> = members.iter().map(|member| member.node.as_ref()).collect::<Option<_>>()?;
+    let version = nodes.iter().find(|node| node.role == Role::Leader)?.cluster_version;
+    let newest = nodes.iter().map(|node| node.newest_version).min()?;
+    (PREVIOUS..newest).contains(&version).then(|| {
+        kind::NOT_FINALIZED.with(format!(
+            "the fixes of cluster version {newest} stay off until `raft-proxy ctl version --finalize`"
+        ))
+    })
 }
 
 /// Why the cluster has no leader with a majority, if so.
@@ -73,15 +85,17 @@ mod tests {
     use crate::connection::fixture::Fixture;
 
     #[tokio::test]
-    async fn a_leader_below_the_previous_version_is_loading() {
+    async fn an_older_cluster_version_is_loading_or_not_finalized() {
         let node = Fixture::start().await;
         let member = node.shared.handle.members().await.remove(0);
-        for (cluster_version, expected) in [(PREVIOUS - 1, 1), (PREVIOUS, 0)] {
+        for (cluster_version, expected) in
+            [(PREVIOUS - 1, "loading"), (PREVIOUS, "not-finalized"), (PREVIOUS + 1, "")]
+        {
             let (role, leader, cluster_id) = (Role::Leader, Some(member.id), "c".to_owned());
             let status =
                 NodeStatus { role, leader, cluster_id, cluster_version, ..node.shared.handle.status() };
             let members = [MemberStatus { voter: true, node: Some(status), ..member.clone() }];
-            assert_eq!(conditions(&members).len(), expected);
+            assert_eq!(String::from_iter(conditions(&members).into_iter().map(|found| found.name)), expected);
         }
     }
 }

@@ -14,7 +14,7 @@ use raft::health::MemberState;
 use raft::status::{MemberStatus, Role};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::kind::CRITICAL;
+pub(crate) use self::kind::{CRITICAL, INFO};
 pub(crate) use self::members::unavailability;
 use crate::cluster::adoption::gate::Route;
 use crate::cluster::content::Content;
@@ -42,7 +42,7 @@ impl fmt::Display for Condition {
     }
 }
 
-/// The reply to `RAFT.STATUS CONDITIONS`. The cluster is healthy if there is no condition.
+/// The reply to `RAFT.STATUS CONDITIONS`. The cluster is healthy if there is no condition above [`INFO`].
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Verdict {
     pub(crate) members: Vec<MemberStatus>,

@@ -8,7 +8,7 @@ use tabled::Tabled;
 use super::super::failure::Failure;
 use super::super::{status, terminal};
 use super::call::Call;
-use crate::conditions::{CRITICAL, Condition, Verdict};
+use crate::conditions::{CRITICAL, Condition, INFO, Verdict};
 
 #[derive(Serialize, Tabled)]
 struct Row {
@@ -19,11 +19,12 @@ struct Row {
     error: String,
 }
 
-/// Prints the health of all members, and fails if there is any condition.
+/// Prints the health of all members, and fails if there is any condition above [`INFO`].
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     let Verdict { members, conditions, .. } = status::ask_verdict(call.address, &call.login, call.patience)?;
     let rows: Vec<Row> = members.iter().map(|member| row(member, &conditions)).collect();
-    let (cluster, healthy) = (messages(&conditions, None), conditions.is_empty());
+    let faults: Vec<_> = conditions.iter().filter(|condition| condition.severity != INFO).cloned().collect();
+    let (cluster, healthy) = (messages(&faults, None), faults.is_empty());
     if call.args.get_flag("json") {
         let report = json!({ "healthy": healthy, "error": cluster, "nodes": rows, "conditions": conditions });
         println!("{}", terminal::json(&report)?);
