@@ -24,6 +24,8 @@ pub(crate) struct Pause {
     now: Arc<watch::Sender<Paused>>,
     end: Mutex<Option<End>>,
     waiting: AtomicUsize,
+    /// Whether the other members [pause too](crate::cluster::pause).
+    pub(crate) is_shared: tokio::sync::Mutex<bool>,
 }
 
 struct End {
@@ -58,6 +60,12 @@ impl Pause {
             *end = Some(End { at: until, _timer: AbortOnDropHandle::new(timer) });
         }
         self.now.send_modify(|now| *now = paused.max(*now));
+    }
+
+    /// The time until the pause ends.
+    pub(crate) fn left(&self) -> Duration {
+        let end = self.end.lock().unwrap_or_else(PoisonError::into_inner);
+        end.as_ref().map_or(Duration::ZERO, |end| end.at.saturating_duration_since(Instant::now()))
     }
 
     /// Ends the pause.

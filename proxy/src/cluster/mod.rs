@@ -8,10 +8,12 @@
 //! | [`shared_state`] | reads the proxies' own replicated state |
 //! | [`adoption`] | turns the existing data of a storage into the cluster's |
 //! | [`content`] | summarizes each member's data |
+//! | [`pause`] | extends the leader's `CLIENT PAUSE` to the other members |
 //! | [`shedding`] | disconnects waiting clients when the node has no majority |
 
 pub(crate) mod adoption;
 pub(crate) mod content;
+pub(crate) mod pause;
 pub(crate) mod respondent;
 pub(crate) mod shared_state;
 pub(crate) mod shedding;

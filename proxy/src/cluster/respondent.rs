@@ -13,6 +13,7 @@
 //! | 9 | a client's command for a storage whose data is not adopted yet |
 //! | 10 | a summary of the member's data |
 //! | 11 | why the member refuses Redis replicas |
+//! | 12 | how long to pause writes |
 //!
 //! An unknown topic or a malformed request gets an empty response.
 
@@ -62,6 +63,8 @@ pub(crate) enum Topic {
     Content = 10,
     /// [`crate::replicas`]
     Replicas = 11,
+    /// [`super::pause`]
+    Pause = 12,
 }
 
 /// The JSON answers of those members that give one within a second.
@@ -116,6 +119,7 @@ pub(crate) struct Responder {
     pub(crate) handle: Weak<Handle>,
     pub(crate) adoption: Arc<Adoption>,
     pub(crate) replicas: Arc<crate::replicas::Replicas>,
+    pub(crate) pause: Arc<crate::clients::pause::Pause>,
     pub(crate) sentinel_address: Bytes,
     pub(crate) backups: Arc<crate::backup::status::Status>,
 }
@@ -123,8 +127,8 @@ pub(crate) struct Responder {
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
         use Topic::{
-            Adoption, Backup, Blocked, Content, Eviction, PubSub, PubSubAfter, Relay, Replicas, Sentinel,
-            Settings,
+            Adoption, Backup, Blocked, Content, Eviction, Pause, PubSub, PubSubAfter, Relay, Replicas,
+            Sentinel, Settings,
         };
         let code = question.try_get_u8().ok()?;
         Some(
@@ -140,6 +144,7 @@ impl Responder {
                 Relay,
                 Content,
                 Replicas,
+                Pause,
             ]
             .into_iter()
             .find(|topic| *topic as u8 == code)?
@@ -155,6 +160,7 @@ impl Responder {
                     Bytes::new()
                 }
                 Replicas => serde_json::to_vec(&self.replicas.refusals.causes()).ok()?.into(),
+                Pause => super::pause::respond(&self.pause, question)?,
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
                 Eviction => self.eviction.upgrade()?.respond(&question),

@@ -3,23 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conf::FailureReplies;
-
 use crate::clients::Directive;
 use crate::shared::Shared;
 
 /// How often the sweep repeats, to catch new clients.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Disconnects blocked clients and subscribers, and with retryable replies also the clients whose caches rely on
-/// invalidations. Never returns.
+/// Disconnects blocked clients, subscribers, and the clients whose caches rely on invalidations. Never returns.
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         shared.handle.proxies().majority_lost().await;
-        let is_retryable = shared.config.load().listen.failure_replies == FailureReplies::Retryable;
         for client in shared.clients.all() {
             let shown = client.shown();
-            if shown.is_blocked || client.is_subscriber() || is_retryable && shown.tracks.is_some() {
+            if shown.is_blocked || client.is_subscriber() || shown.tracks.is_some() {
                 client.ask(Directive::Drain);
             }
         }

@@ -26,6 +26,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut group = Group::new(requests);
         self.store.forget_write();
         self.fed.begin_pipeline();
+        if self.caller.session.reads_replicas {
+            self.caller
+                .session
+                .follow_role(&self.caller.shared.config.load(), &self.caller.shared.handle.lead());
+        }
         let stale_users = match self.caller.session.is_provisional {
             true => Box::pin(self.caller.learn_users(requests)).await,
             false => None,

@@ -36,7 +36,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
             Reply::OK
         }
         "unblock" => unblock(context, args)?,
-        "pause" => pause::pause(context, args)?,
+        "pause" => pause::pause(context, args).await?,
         "setinfo" => set_info(context, args)?,
         "setname" => {
             let name = checked_name(args[2])?;
@@ -45,7 +45,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         }
         "tracking" => tracking::tracking(context, args)?,
         "trackinginfo" => tracking::info(context),
-        "unpause" => pause::unpause(context),
+        "unpause" => pause::unpause(context).await,
         _ => return Err(adapter::command::text::unknown_subcommand("client", args[1])),
     };
     Ok(Some(reply))

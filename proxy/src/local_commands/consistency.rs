@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `RAFT.CONSISTENCY` | the level of this connection's reads: `linearizable`, `bounded 500` |
 //! | `RAFT.CONSISTENCY level [ms]` | `OK`; `ms` goes with `bounded` |
-//! | `READONLY`, `READWRITE` | `OK`; the level `eventual`, the default level |
+//! | `READONLY`, `READWRITE` | `OK`; the level `bounded` except on the leader; the default level |
 //! | `RAFT.READ level [MAXLAG ms] command …` | the command's reply, read at this level |
 //! | `RAFT.TOKEN` | the position of the last write and the last read of this connection |
 //! | `RAFT.WAIT token ms` | `OK` once this node has applied it, or `TIMEOUT …`; later session reads include it |
@@ -40,13 +40,14 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         "raft.wait" => wait_for_token(context, args[1], args[2]).await,
         "readonly" | "readwrite" if !context.shared.is_clustered() => Err(DISABLED),
         "readonly" => {
-            context.session.consistency = Consistency::Eventual;
+            (context.session.reads_replicas, context.session.has_chosen_consistency) = (true, false);
+            context.session.follow_role(&context.shared.config.load(), &context.shared.handle.lead());
             context.session.cluster_aware = context.shared.shows_cluster();
             Ok(Reply::OK)
         }
         "readwrite" => {
             context.session.consistency = context.shared.config.load().default_consistency();
-            context.session.has_chosen_consistency = false;
+            (context.session.reads_replicas, context.session.has_chosen_consistency) = (false, false);
             Ok(Reply::OK)
         }
         "wait" => wait(context, args[1], args[2]).await,
@@ -90,7 +91,7 @@ fn consistency(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
         _ => return Err(text::SYNTAX),
     };
     context.session.consistency = level;
-    context.session.has_chosen_consistency = true;
+    (context.session.reads_replicas, context.session.has_chosen_consistency) = (false, true);
     Ok(Reply::OK)
 }
 

@@ -6,9 +6,11 @@ use adapter::clock::unix_ms;
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
+use raft::status::Role;
 
 use super::context::Context;
 use crate::clients::pause::Paused;
+use crate::cluster::pause::tell;
 
 const MODES: Stop = Stop::text("ERR CLIENT PAUSE mode must be WRITE or ALL");
 const NOT_A_TIME: Stop = Stop::text("ERR timeout is not an integer or out of range");
@@ -18,7 +20,7 @@ const TOO_LONG: Stop = Stop::text("ERR timeout is out of range");
 const MAX_PAUSE: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// `CLIENT PAUSE timeout [WRITE | ALL]`
-pub(super) fn pause(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
+pub(super) async fn pause(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let paused = match &args[3..] {
         [] => Paused::All,
         [mode] if arg::is(mode, "write") => Paused::Writes,
@@ -33,12 +35,14 @@ pub(super) fn pause(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     }
     if ms > 0 {
         context.shared.pause.begin(paused, Duration::from_millis(ms).min(MAX_PAUSE));
+        tell(context.shared, context.shared.handle.status().role == Role::Leader).await;
     }
     Ok(Reply::OK)
 }
 
 /// `CLIENT UNPAUSE`
-pub(super) fn unpause(context: &Context<'_>) -> Reply {
+pub(super) async fn unpause(context: &Context<'_>) -> Reply {
     context.shared.pause.end();
+    tell(context.shared, false).await;
     Reply::OK
 }

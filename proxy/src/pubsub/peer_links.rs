@@ -2,12 +2,13 @@
 //!
 //! Each member has one queue and at most one request in flight, which carries everything queued when it started. So
 //! messages arrive in order, and a burst needs few requests. Publishers stop waiting for a slow or dead member until it
-//! responds again. Delivery is at most once: a failed request is not retried.
+//! responds again. Delivery is at most once: a failed request is not repeated. Instead, the member is told of the loss
+//! until it confirms that, and it disconnects the subscribers that may have missed a message.
 
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use metrics::Counter;
 use raft::Handle;
@@ -61,6 +62,10 @@ struct Waiting {
     after: u64,
     /// Whether the member's last response was late or missing.
     is_silent: bool,
+    /// When the newest of the messages in `calls` was queued.
+    published: Option<Instant>,
+    /// When the newest lost message was published, until the member is told.
+    lost: Option<Instant>,
 }
 
 impl PeerLinks {
@@ -95,11 +100,13 @@ impl PeerLinks {
 impl Queue {
     fn add(&self, call: Call, after: u64) -> Option<oneshot::Receiver<Answer>> {
         let mut waiting = self.lock();
-        let size = call.size();
+        let (size, published) = (call.size(), matches!(call, Call::Publish { .. }).then(Instant::now));
         if !waiting.calls.is_empty() && waiting.bytes + size > MAX_QUEUE_BYTES {
             self.lost.increment(1);
+            waiting.lost = waiting.lost.max(published);
             return None;
         }
+        waiting.published = waiting.published.max(published);
         let (asker, answer) = if waiting.is_silent { None } else { Some(oneshot::channel()) }.unzip();
         waiting.bytes += size;
         waiting.after = waiting.after.max(after);
@@ -110,7 +117,7 @@ impl Queue {
         answer
     }
 
-    /// Waits until the queue is not empty, and takes its contents.
+    /// Waits until there is a call or a loss to send, and takes its contents.
     async fn take(&self) -> Waiting {
         loop {
             if let Some(waiting) = self.take_now() {
@@ -124,7 +131,8 @@ impl Queue {
         let mut waiting = self.lock();
         let is_silent = waiting.is_silent;
         let next = || Waiting { is_silent, ..Waiting::default() };
-        (!waiting.calls.is_empty()).then(|| std::mem::replace(&mut *waiting, next()))
+        (!waiting.calls.is_empty() || waiting.lost.is_some())
+            .then(|| std::mem::replace(&mut *waiting, next()))
     }
 
     /// Marks the member as unresponsive, and releases the waiting callers.
@@ -132,6 +140,13 @@ impl Queue {
         let mut waiting = self.lock();
         waiting.is_silent = true;
         waiting.askers.fill_with(|| None);
+    }
+
+    /// Gives up after a failed request, whose newest message was published at this time.
+    fn lose(&self, published: Option<Instant>) {
+        self.give_up();
+        let mut waiting = self.lock();
+        waiting.lost = waiting.lost.max(published);
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
@@ -142,10 +157,11 @@ impl Queue {
 /// Sends a member's queued calls in batches, one request at a time.
 async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
     for number in 1.. {
-        let Waiting { calls, mut askers, bytes, after, .. } = queue.take().await;
+        let Waiting { calls, mut askers, bytes, after, published, lost, .. } = queue.take().await;
         let count = calls.len();
         // Writing to memory does not fail.
-        let question = postcard::to_allocvec(&PeerRequest { process, number, calls }).unwrap_or_default();
+        let request = (PeerRequest { process, number, calls }, lost.map(|lost| lost.elapsed()));
+        let question = postcard::to_allocvec(&request).unwrap_or_default();
         let patience = REQUEST_TIMEOUT + Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
         let question = match after {
             0 => respondent::question(Topic::PubSub, &question),
@@ -164,7 +180,7 @@ async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) 
         let Some(answers) = answers.filter(|answers| answers.len() == count) else {
             tracing::debug!(member, count, "a member did not answer a Pub/Sub request");
             queue.lost.increment(count as u64);
-            queue.give_up();
+            queue.lose(lost.max(published));
             drop(askers);
             sleep(PAUSE).await;
             continue;
@@ -194,7 +210,11 @@ mod tests {
             let queue = Queue { waiting: Mutex::default(), added: Notify::new(), lost: Counter::noop() };
             assert!(queue.add(call(n - 1000), 0).is_some());
             assert_eq!(queue.add(call(1000), 0).is_some(), n <= MAX_QUEUE_BYTES, "{n}");
-            assert_eq!(queue.take_now().unwrap().calls.len(), if n <= MAX_QUEUE_BYTES { 2 } else { 1 });
+            let taken = queue.take_now().unwrap();
+            assert_eq!(
+                (taken.calls.len(), taken.lost.is_some()),
+                if n <= MAX_QUEUE_BYTES { (2, false) } else { (1, true) }
+            );
             assert!(queue.add(call(n), 0).is_some());
         }
     }

@@ -1,8 +1,10 @@
 //! Peer messages for Pub/Sub.
 //!
-//! A [`PeerRequest`] is an ordered batch of calls. Its response has one [`Answer`] per call.
+//! A [`PeerRequest`] is an ordered batch of calls. The age of the newest message that did not arrive may follow it. Its
+//! response has one [`Answer`] per call.
 
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft::types::NodeId;
@@ -70,7 +72,7 @@ pub struct PeerSequences(Mutex<Vec<(NodeId, u64, u64)>>);
 impl PeerSequences {
     /// Runs a member's request and encodes the response. A malformed or stale request gets an empty response.
     pub fn answer(&self, subscriptions: &Subscriptions, from: NodeId, question: &[u8]) -> Bytes {
-        let Ok(PeerRequest { process, number, calls }) = postcard::from_bytes(question) else {
+        let Ok((PeerRequest { process, number, calls }, rest)) = postcard::take_from_bytes(question) else {
             tracing::warn!(from, "a member's Pub/Sub request is malformed");
             return Bytes::new();
         };
@@ -80,6 +82,9 @@ impl PeerSequences {
             Some((_, last, newest)) if *last == process && number <= *newest => return Bytes::new(),
             Some(known) => *known = (from, process, number),
             None => heard.push((from, process, number)),
+        }
+        if let Ok(Some(age)) = postcard::from_bytes::<Option<Duration>>(rest) {
+            subscriptions.disconnect_older_than(age);
         }
         let answers: Vec<Answer> = calls.iter().map(|call| call.answer(subscriptions)).collect();
         // Writing to memory does not fail.
@@ -94,13 +99,29 @@ mod tests {
     use adapter::Reply;
 
     use super::*;
-    use crate::clients::Clients;
+    use crate::clients::{Clients, Directive};
     use crate::pubsub::Subscribed;
 
     fn question(process: u64, number: u64, message: &'static str) -> Vec<u8> {
         let publish = Call::Publish { channel: "c".into(), message: message.into(), sharded: false };
         let names = Call::Names { kind: Kind::Channel, pattern: None };
         postcard::to_allocvec(&PeerRequest { process, number, calls: vec![publish, names] }).unwrap()
+    }
+
+    #[test]
+    fn a_loss_disconnects_the_subscribers_that_were_there() {
+        let (clients, subscriptions, heard) = (Clients::default(), Arc::default(), PeerSequences::default());
+        let address = ([127, 0, 0, 1], 1).into();
+        let client = clients.add(address, address, -1);
+        let mut subscribed = Subscribed::new(&subscriptions, &client);
+        subscribed.add(Kind::Channel, &[b"c"]);
+        let ages = [(None, Directive::Serve), (Some(3600), Directive::Serve), (Some(0), Directive::Close)];
+        for (number, (seconds, expected)) in (1..).zip(ages) {
+            let request =
+                (PeerRequest { process: 1, number, calls: Vec::new() }, seconds.map(Duration::from_secs));
+            assert!(!heard.answer(&subscriptions, 7, &postcard::to_allocvec(&request).unwrap()).is_empty());
+            assert_eq!(client.directive(), expected);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Delivers the messages and keyspace notifications that the storage emits while it applies the log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use adapter::events::{Class, Event, EventInterest, Listener};
 use bytes::Bytes;
@@ -37,6 +38,12 @@ impl Listener for StorageEvents {
                 // Change and read events have other listeners.
                 _ => {}
             }
+        }
+    }
+
+    fn hear_gap(&self) {
+        if self.subscriptions.follows_log() {
+            self.subscriptions.disconnect_older_than(Duration::ZERO);
         }
     }
 }

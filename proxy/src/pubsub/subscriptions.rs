@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 
 use adapter::Reply;
 use adapter::command::glob;
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use super::joining::Joining;
-use crate::clients::Client;
+use crate::clients::{Client, Directive};
 
 /// The kind of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -183,6 +184,23 @@ impl Subscriptions {
             }
         }
         receivers
+    }
+
+    /// Closes the subscribers that were connected when a message of this age was lost, so that none misses it unnoticed.
+    pub(super) fn disconnect_older_than(&self, age: Duration) {
+        let table = self.read();
+        let subscribers = table.iter().flat_map(HashMap::values).flatten();
+        let missing: HashMap<_, _> = subscribers
+            .filter(|client| client.connected().elapsed() >= age)
+            .map(|client| (client.id, client))
+            .collect();
+        if !missing.is_empty() {
+            tracing::warn!(
+                subscribers = missing.len(),
+                "subscribers may have missed messages, and are disconnected"
+            );
+            missing.values().for_each(|client| client.ask(Directive::Close));
+        }
     }
 
     /// The number of distinct names that have subscribers.

@@ -127,6 +127,7 @@ impl Server {
         tasks.spawn(Arc::clone(&shared.eviction).run());
         tasks.spawn(sentinel::watch(self.shared()));
         tasks.spawn(shedding::run(self.shared()));
+        tasks.spawn(crate::cluster::pause::run(self.shared()));
         tasks.spawn(crate::follow::run(self.shared()));
         let watched = self.shared();
         tasks.spawn(async move { watched.stalls.watch().await });

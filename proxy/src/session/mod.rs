@@ -9,6 +9,7 @@ use adapter::acl::DEFAULT;
 use adapter::command::arg;
 use conf::{ClusterConfig, Consistency};
 use raft::backup::Hold;
+use raft::handle::Lead;
 
 use crate::pubsub::Subscribed;
 use crate::replicas::handshake::Handshake;
@@ -53,6 +54,8 @@ pub(crate) struct Session {
     pub(crate) consistency: Consistency,
     /// Whether the client set the level with `RAFT.CONSISTENCY`.
     pub(crate) has_chosen_consistency: bool,
+    /// `READONLY`: the level depends on whether this node leads.
+    pub(crate) reads_replicas: bool,
     /// The session token: an upper bound on the log indices that this connection has written or read.
     pub(crate) seen: u64,
     /// The log index of the last acknowledged write; 0 for none.
@@ -103,6 +106,7 @@ impl Session {
             handshake: None,
             consistency: config.default_consistency(),
             has_chosen_consistency: false,
+            reads_replicas: false,
             seen: 0,
             written: 0,
             watched: Watched::default(),
@@ -146,9 +150,17 @@ impl Session {
         !self.authenticated && !users.is_open(config)
     }
 
+    /// Sets the level of a `READONLY` connection. As in Redis, that command has no effect on the leader.
+    pub(crate) fn follow_role(&mut self, config: &ClusterConfig, lead: &Lead) {
+        self.consistency = match lead {
+            Lead::Here => config.default_consistency(),
+            Lead::At(_) | Lead::Unsure => Consistency::Bounded(config.raft.request_timeout),
+        };
+    }
+
     /// Whether the client's consistency level lets this node serve reads without the leader.
     pub(crate) fn reads_here(&self) -> bool {
-        !self.consistency.is_linearizable()
+        self.reads_replicas || !self.consistency.is_linearizable()
     }
 
     /// Whether the reply to the current command is sent.

@@ -73,7 +73,7 @@ pub(crate) struct Shared {
     /// The state of Sentinel announcements.
     pub(crate) sentinel: Sentinel,
     /// `CLIENT PAUSE`.
-    pub(crate) pause: Pause,
+    pub(crate) pause: Arc<Pause>,
     /// The connections that are in a long pipeline of reads.
     pub(crate) slices: SliceQueue,
 
@@ -125,7 +125,7 @@ impl Shared {
             sources_changed: Notify::new(),
             settings: ClusterSettings::new(handle.clone(), Arc::clone(&reloader)),
             sentinel: Sentinel::default(),
-            pause: Pause::default(),
+            pause: Arc::default(),
             slices: SliceQueue::new(config.load().node.worker_threads()),
             stats: Arc::new(Stats::new(&registry)),
             latency: Arc::clone(&registry.latency),

@@ -38,6 +38,7 @@ pub(super) fn respond_to_proxies(shared: &Shared) {
         subscriptions: Arc::clone(&shared.pubsub.here),
         replicas: Arc::clone(&shared.replicas),
         heard: Arc::default(),
+        pause: Arc::clone(&shared.pause),
         in_log: Arc::downgrade(&shared.pubsub.in_log),
         settings: Arc::downgrade(&shared.settings),
         sentinel_address: sentinel::listener_address(&shared.config.load()).into(),

@@ -38,7 +38,7 @@ async fn a_connection_keeps_its_consistency_level_until_it_is_changed() {
     for level in ["lease", "session", "eventual", "linearizable"] {
         client.ask(format!("RAFT.CONSISTENCY {level}\r\nGET k\r\n"), "+OK\r\n$-1\r\n").await;
     }
-    client.ask("READONLY\r\nGET k\r\nRAFT.CONSISTENCY\r\n", "+OK\r\n$-1\r\n$8\r\neventual\r\n").await;
+    client.ask("READONLY\r\nGET k\r\nRAFT.CONSISTENCY\r\n", "+OK\r\n$-1\r\n$12\r\nlinearizable\r\n").await;
     client.ask("READWRITE\r\nGET k\r\n", "+OK\r\n$-1\r\n").await;
     client.ask("READONLY\r\nRESET\r\nGET k\r\n", "+OK\r\n+RESET\r\n$-1\r\n").await;
     // The level is per connection.
@@ -53,7 +53,7 @@ async fn a_connection_keeps_its_consistency_level_until_it_is_changed() {
             Session,
             Eventual,
             Linearizable,
-            Eventual,
+            Linearizable,
             Linearizable,
             Linearizable,
             Linearizable

@@ -24,16 +24,22 @@ fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_cl
         ["flags=b", "flags=P"].map(|flag| list.matches(flag).count()) == [2, 1]
     });
 
+    let [mut tracks, mut reads] = [(); 2].map(|()| Client::connect(port));
+    tracks.call_ok(&[b"HELLO", b"3"]);
+    tracks.check(&[("CLIENT TRACKING ON", "+OK")]);
+    reads.check(&[("READONLY", "+OK"), ("RAFT.CONSISTENCY", "\"linearizable\"")]);
+    cluster.client((leader + 1) % 3).check(&[("READONLY", "+OK"), ("RAFT.CONSISTENCY", "\"bounded 5000\"")]);
+
     cluster.isolate(leader);
     client.await_info("replication", "master_link_status:down");
-    assert!(waiting.iter().all(|client| is_closed(client, WAIT_TIMEOUT)));
+    assert!(waiting.iter().chain([&tracks]).all(|client| is_closed(client, WAIT_TIMEOUT)));
+    assert!(reads.ask("EXISTS other").starts_with('-'));
     assert!(client.ask("ROLE").starts_with(r#"["slave""#));
     assert!(client.ask("CLUSTER INFO").contains("cluster_state:fail"));
     assert!(client.call(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b"mymaster"]).items().is_empty());
     let slots = client.call(&[b"CLUSTER", b"SLOTS"]);
     let named: Vec<_> = slots.items()[0].items()[2..].iter().map(|node| node.items()[1].integer()).collect();
     assert!(named.len() == 3 && named[0] != Some(port.into()), "{named:?}");
-    // The replies of existing configurations are unchanged.
     client.check(&[("SET k v", "-CLUSTERDOWN No raft leader")]);
 
     cluster.mend_all();

@@ -55,6 +55,7 @@ impl Listeners {
                 listener.hear(&[Event::ChangedAll(None)]);
             }
             listener.hear(&[Event::Users]);
+            listener.hear_gap();
         });
     }
 
@@ -113,6 +114,7 @@ impl Listeners {
         events.replaced();
         self.deliver_effects(&mut events, index);
         self.deliver(&events);
+        self.each(|listener| listener.hear_gap());
     }
 
     fn each<T>(&self, ask: impl FnMut(&Arc<dyn Listener>) -> T) -> Vec<T> {

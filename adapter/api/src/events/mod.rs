@@ -113,6 +113,9 @@ pub trait Listener: Send + Sync {
     /// Receives the events of a run, in order. Must return quickly, because it holds up applying the log.
     fn hear(&self, events: &[Event]);
 
+    /// Learns that the storage has skipped entries, whose events never arrive.
+    fn hear_gap(&self) {}
+
     /// The maximum size of one run's [effects](crate::effects); `None` if they are not needed. Checked before each run.
     fn effects_limit(&self) -> Option<usize> {
         None

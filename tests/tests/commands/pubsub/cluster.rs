@@ -134,21 +134,37 @@ fn hung_member_does_not_block_publishers_and_counts_again_after_recovery() {
     wait_for("the member is counted again", || publisher.ask("PUBLISH c again") == ":3");
     let last = publisher.ask("PUBLISH c last");
     assert_eq!(last, ":3");
-    for (index, client) in subscribers.iter_mut().enumerate() {
+    for client in &mut subscribers {
         assert_eq!(message(client), "before");
         let heard: Vec<String> =
             std::iter::from_fn(|| Some(message(client)).filter(|text| text != "last")).collect();
         let count = |text: &str| heard.iter().filter(|heard| *heard == text).count();
-        // The paused node may have lost messages, but has no duplicates or reordering.
-        let (first, more) = (count("first"), count("more"));
-        assert!(
-            if index == hangs { first <= 1 && more <= 100 } else { (first, more) == (1, 100) },
-            "{heard:?}"
-        );
+        assert_eq!((count("first"), count("more")), (1, 100), "{heard:?}");
         assert!(
             heard.is_sorted_by_key(|text| ["first", "more", "again"].iter().position(|known| known == text))
         );
     }
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_subscriber_that_has_missed_messages_is_disconnected() {
+    let cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http().formed();
+    let ports = cluster.ports();
+    let (leader, hangs) = (cluster.leader(), (cluster.leader() + 1) % 3);
+    let (mut stays, misses) = (subscriber(ports[leader], "c"), subscriber(ports[hangs], "c"));
+    cluster.signal(hangs, Signal::SIGSTOP);
+    let mut publisher = cluster.client(leader);
+    publisher.check(&[("PUBLISH c first", ":1")]);
+    wait_for("a loss", || cluster.metric(leader, "pubsub_lost_total") > 0.0);
+    cluster.signal(hangs, Signal::SIGCONT);
+    // The message may still arrive before the end.
+    std::io::copy(&mut &misses.stream, &mut std::io::sink()).unwrap();
+    assert_eq!(message(&mut stays), "first");
+
+    let mut later = subscriber(ports[hangs], "c");
+    wait_for("the member to be counted", || publisher.ask("PUBLISH c again") == ":2");
+    assert_eq!(message(&mut later), "again");
 }
 
 #[test]

@@ -203,8 +203,9 @@ fn installing_a_snapshot_invalidates_all_keys() {
         let settings = [
             ("raft.snapshot_log_bytes", "64KiB"),
             ("raft.keep_entries", "0"),
-            // The isolated node has no leader for a while.
-            ("raft.request_timeout", "1s"),
+            // A node that notices its isolation disconnects tracking clients instead.
+            ("raft.election_timeout_min", "15s"),
+            ("raft.election_timeout_max", "16s"),
         ];
         let cluster = Cluster::start_linked(&[engine; 3], &settings);
         let leader = cluster.leader();
@@ -213,6 +214,8 @@ fn installing_a_snapshot_invalidates_all_keys() {
         let () = ask(&mut writer, "SET k before").unwrap();
         let mut talk = tracking_client(cluster.nodes[away].port);
         assert_eq!(talk.play("a: GET k"), ["[\"before\"]"]);
+        let mut subscriber = cluster.client(away);
+        subscriber.call_ok(&[b"SUBSCRIBE", b"c"]);
         cluster.isolate(away);
         let before = cluster.status(leader).unwrap().last_log;
         assert_eq!(talk.play("a: RAFT.READ eventual GET k"), ["[\"before\"]"]);
@@ -226,5 +229,7 @@ fn installing_a_snapshot_invalidates_all_keys() {
         assert_eq!(format!("{:?}", talk.hear("a")), ">[\"invalidate\", null]");
         cluster.wait_for_status(away, "it to have come by snapshot", |status| status.snapshot > before);
         assert_eq!(talk.play("a: GET k"), ["[\"after\"]"]);
+        // The skipped entries may have had messages for it.
+        assert!(tests::solo::is_closed(&subscriber, tests::cluster::WAIT_TIMEOUT));
     });
 }

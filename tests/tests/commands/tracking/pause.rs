@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use tests::ask::wait_for;
+use tests::cluster::Cluster;
 use tests::differential::server::RedisServer;
+use tests::engine::Engine::Embedded;
 use tests::raw::Client;
 use tests::solo::Solo;
 
@@ -93,4 +95,24 @@ fn pause_all_delays_every_command() {
         assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
         control.check(&[("PING", "+PONG")]);
     });
+}
+
+#[test]
+fn a_pause_on_the_leader_holds_the_writes_of_followers() {
+    let mut cluster = Cluster::start(&[Embedded; 3]);
+    let leader = cluster.leader();
+    let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let mut control = cluster.client(leader);
+    control.check(&[("CLIENT PAUSE 100000 WRITE", "+OK")]);
+    let mut writer = cluster.client(one);
+    writer.say("INCR n");
+    wait_for("the write to wait", || waiting(&mut cluster.client(one)) == 1);
+    cluster.client(one).check(&[("EXISTS n", ":0")]);
+    control.check(&[("CLIENT UNPAUSE", "+OK")]);
+    assert_eq!(format!("{:?}", writer.receive()), ":1");
+
+    // The pause ends with its node.
+    control.check(&[("CLIENT PAUSE 100000 WRITE", "+OK")]);
+    cluster.kill(leader);
+    cluster.client(other).check(&[("INCR n", ":2")]);
 }
