@@ -18,6 +18,8 @@ pub const CURRENT: u16 = 8;
 
 /// The commands of a script are charged only by the meter of commands.
 pub const WITH_SINGLE_METER: u16 = 8;
+/// A scope can say that its commands were deferred before.
+pub const WITH_KEPT_PLACES: u16 = 8;
 /// The picks of `SPOP` with a count are independent of each other.
 pub const WITH_INDEPENDENT_POPS: u16 = 8;
 /// `XREADGROUP` returns a consumer's whole history.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use adapter::batch::Scope;
 use adapter::command::DEFERRED;
+use adapter::version::WITH_KEPT_PLACES;
 use adapter::{CommandBuffer, Reply};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -34,12 +35,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         requests: &Requests,
     ) -> Result<(), Closed> {
         let (count, mut took, mut answered) = (entry.count() as usize, Duration::ZERO, 0);
+        let mut keeps_place = false;
         while !entry.is_empty() {
             let (left, began) = (entry.count() as usize, Instant::now());
             // Inlined reads share the error of the proposal, even for an unknown outcome. Running them locally afterwards
             // could expose later writes of the pipeline.
-            let proposed = self.store.propose_some(&mut self.caller, &mut entry, false).await;
+            let proposed = self.store.propose_some(&mut self.caller, &mut entry, false, keeps_place).await;
             let replies = proposed.unwrap_or_else(|reply| vec![reply; left]);
+            keeps_place = replies.is_empty();
             took += began.elapsed();
             self.counts.add_failures(&self.caller, answered, &replies);
             answered += replies.len();
@@ -63,27 +66,36 @@ impl Store {
         caller: &mut Caller,
         mut commands: CommandBuffer,
     ) -> Result<Vec<Reply>, Reply> {
+        let mut keeps_place = false;
         loop {
-            let replies = self.propose_some(caller, &mut commands, true).await?;
+            let replies = self.propose_some(caller, &mut commands, true, keeps_place).await?;
             if commands.is_empty() {
                 return Ok(replies);
             }
+            keeps_place = true;
         }
     }
 
     /// Proposes commands with this node's limits. Returns the replies of those that ran, and leaves the
     /// [deferred](DEFERRED) ones in `commands`. An error answers all of them.
+    ///
+    /// If none has run, the next attempt `keeps_place`. The rest of a pipeline that has had its turn queues anew.
     async fn propose_some(
         &mut self,
         caller: &mut Caller,
         commands: &mut CommandBuffer,
         is_transaction: bool,
+        keeps_place: bool,
     ) -> Result<Vec<Reply>, Reply> {
         let proposal = std::mem::take(commands);
         let copy = (proposal.bytes().len() <= MAX_DEFERRABLE_BYTES).then(|| proposal.clone());
         let mut scope = Scope::new(caller.shared.command_limits().await);
         (scope.is_transaction, scope.is_deferrable) = (is_transaction, copy.is_some());
-        let mut replies = self.propose(caller, proposal.in_scope(scope), None).await?;
+        let mut proposal = proposal.in_scope(scope);
+        if keeps_place && caller.shared.cluster_version() >= WITH_KEPT_PLACES {
+            proposal.keep_place();
+        }
+        let mut replies = self.propose(caller, proposal, None).await?;
         if let Some(copy) = copy.filter(|_| replies.last() == Some(&DEFERRED)) {
             let mut each = replies.iter();
             let deferred = copy.commands().rewrite(|_| each.next() == Some(&DEFERRED));

@@ -15,7 +15,7 @@
 //! **Leader changes.** Nothing here waits for a former leader. The dispatch loop wakes whenever the route may have
 //! changed ([`Proposer::route_changed`]), and [`Consensus::forward`] returns when its leader is lost.
 //!
-//! **Order.** A connection has one group in flight at a time, so the order among groups does not matter.
+//! **Order.** A connection has one group in flight at a time, so the order among groups matters only for fairness.
 
 mod group;
 mod in_flight;

@@ -37,14 +37,9 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn push_back(&mut self, group: Group) {
+    fn insert(&mut self, index: usize, group: Group) {
         self.bytes += group.size();
-        self.groups.push_back(group);
-    }
-
-    fn push_front(&mut self, group: Group) {
-        self.bytes += group.size();
-        self.groups.push_front(group);
+        self.groups.insert(index, group);
     }
 
     fn pop_front(&mut self) -> Option<Group> {
@@ -60,23 +55,30 @@ impl Waiting {
 }
 
 impl Queue {
-    /// Adds a group without waking the dispatch loop; [`Queue::wake_dispatcher`] does that.
+    /// Adds a group without waking the dispatch loop; [`Queue::wake_dispatcher`] does that. A deferred group goes behind
+    /// only those that were deferred before it.
     pub(super) fn push(&self, group: Group) {
-        self.lock().push_back(group);
+        let mut waiting = self.lock();
+        let ahead = if group.commands.keeps_place() {
+            waiting.groups.iter().take_while(|ahead| ahead.commands.keeps_place()).count()
+        } else {
+            waiting.groups.len()
+        };
+        waiting.insert(ahead, group);
     }
 
     /// Requeues groups at the front for a retry.
     pub(super) fn put_back(&self, groups: Vec<Group>) {
         let mut waiting = self.lock();
         for group in groups.into_iter().rev() {
-            waiting.push_front(group);
+            waiting.insert(0, group);
         }
         drop(waiting);
         self.changed.notify_one();
     }
 
-    /// Takes groups from the front up to the limits, and at least one regardless of its size. Abandoned groups are
-    /// dropped, because they must not take effect later.
+    /// Takes groups from the front up to the limits, and at least one regardless of its size. A deferred group is
+    /// taken only as the first. Abandoned groups are dropped, because they must not take effect later.
     pub(super) fn take(&self, max_bytes: usize, max_commands: usize) -> Vec<Group> {
         let now = Instant::now();
         let mut waiting = self.lock();
@@ -84,7 +86,9 @@ impl Queue {
         while let Some(group) = waiting.groups.front() {
             bytes += group.size();
             commands += group.commands.count() as usize;
-            if !taken.is_empty() && (bytes > max_bytes || commands > max_commands) {
+            if !taken.is_empty()
+                && (bytes > max_bytes || commands > max_commands || group.commands.keeps_place())
+            {
                 break;
             }
             let Some(group) = waiting.pop_front() else { break };
@@ -109,7 +113,7 @@ impl Queue {
             if !group.is_wanted(now) || group.state.is_cancelled() {
                 group.drop_unwanted();
             } else if group.may_forward() {
-                rest.push_back(group);
+                rest.insert(rest.groups.len(), group);
             } else if group.state.take() {
                 stranded.push(group);
             }

@@ -170,6 +170,26 @@ async fn batched_groups_get_their_own_replies_and_the_entry_index() {
 }
 
 #[tokio::test]
+async fn deferred_groups_begin_entries_in_their_order_and_before_newer_groups() {
+    let bench = Bench::with(Route::Here, Vec::new(), 0, Duration::from_secs(60));
+    let mut handles = vec![bench.propose(1, 1).await, bench.propose(1, 1).await, bench.propose(2, 1).await];
+    for commands in [3, 4] {
+        let mut group = CommandBuffer::default();
+        (0..commands).for_each(|_| group.push(&[b"INCR", b"k"]));
+        group = group.in_scope(adapter::batch::Scope::new(Default::default()));
+        group.keep_place();
+        let proposer = Arc::clone(&bench.proposer);
+        handles.push(tokio::spawn(async move { proposer.propose(group).await }));
+        sleep(Duration::from_millis(5)).await;
+    }
+    bench.let_through(4);
+    let expected = [(1, 0..1), (2, 0..1), (4, 4..6), (3, 0..3), (4, 0..4)];
+    for (handle, (index, range)) in handles.into_iter().zip(expected) {
+        assert_eq!(handle.await.unwrap(), integers(index, range));
+    }
+}
+
+#[tokio::test]
 async fn a_batch_is_closed_at_its_limits_and_a_larger_group_is_proposed_alone() {
     let bench = Bench::new(Route::Here, Vec::new());
     let mut handles = Vec::new();

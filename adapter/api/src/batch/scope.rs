@@ -9,9 +9,12 @@ use crate::usage::Usage;
 /// A scope starts with the head of a command without arguments, which is otherwise invalid.
 const MARKER: [u8; 4] = [0; 4];
 /// The size of an encoded scope.
-pub(super) const BYTES: usize = MARKER.len() + 4 + 1 + 3 * 8;
+pub(super) const BYTES: usize = FLAGS_OFFSET + 1 + 3 * 8;
+const FLAGS_OFFSET: usize = MARKER.len() + 4;
 const TRANSACTION: u8 = 1;
 const DEFERRABLE: u8 = 2;
+/// Only proposers read this flag.
+const KEEPS_PLACE: u8 = 4;
 
 /// The limits of consecutive commands of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +64,8 @@ impl Current {
             is_transaction: flags & TRANSACTION != 0,
             is_deferrable: flags & DEFERRABLE != 0,
         };
-        let is_valid = (1..=commands_left).contains(&count) && flags & !(TRANSACTION | DEFERRABLE) == 0;
+        let is_valid =
+            (1..=commands_left).contains(&count) && flags & !(TRANSACTION | DEFERRABLE | KEEPS_PLACE) == 0;
         is_valid.then_some(Self { scope: Some(scope), count, read: 1 })
     }
 }
@@ -122,6 +126,19 @@ impl CommandBuffer {
         }
         self
     }
+
+    /// Marks commands in a scope that were all deferred. They go before newer ones and begin an entry, so that the first
+    /// of them runs. Needs [`WITH_KEPT_PLACES`](crate::version::WITH_KEPT_PLACES).
+    pub fn keep_place(&mut self) {
+        if self.bytes.starts_with(&MARKER) {
+            self.bytes[FLAGS_OFFSET] |= KEEPS_PLACE;
+        }
+    }
+
+    /// Whether the commands are [marked](Self::keep_place) as deferred before.
+    pub fn keeps_place(&self) -> bool {
+        self.bytes.starts_with(&MARKER) && self.bytes[FLAGS_OFFSET] & KEEPS_PLACE != 0
+    }
 }
 
 #[cfg(test)]
@@ -164,11 +181,21 @@ mod tests {
     }
 
     #[test]
+    fn a_kept_place_survives_forwarding() {
+        let mut all = sample();
+        assert!(!all.keeps_place());
+        all.keep_place();
+        let forwarded = CommandBuffer::decode(all.bytes(), 5).unwrap();
+        assert!(forwarded.keeps_place());
+        assert_eq!(shape(forwarded.commands()), shape(sample().commands()));
+    }
+
+    #[test]
     fn a_malformed_scope_is_rejected() {
         let all = sample();
         assert!((0..all.bytes().len()).all(|len| CommandBuffer::decode(&all.bytes()[..len], 5).is_err()));
         // No commands, a scope in a scope, more commands than follow, and an unknown flag.
-        for (at, byte) in [(4, 0), (4, 3), (4, 6), (8, 4)] {
+        for (at, byte) in [(4, 0), (4, 3), (4, 6), (8, 8)] {
             let mut bytes = all.bytes().to_vec();
             bytes[at] = byte;
             assert!(CommandBuffer::decode(&bytes, 5).is_err(), "{at} {byte}");
