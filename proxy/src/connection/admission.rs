@@ -49,7 +49,9 @@ pub(super) async fn check_version(caller: &Caller, spec: &'static Spec, args: &[
     let (spec, args) = innermost(spec, args).unwrap_or((spec, args));
     let needed = command::version_of(spec, args).max(PREVIOUS);
     // `raft` serves nothing below the previous version. A script is logged with the version, so that must be known.
-    let depends_on_version = needed > PREVIOUS || spec.group == Group::Scripting;
+    // Commands for the cluster never enter the log, and must work on a parked node, which cannot confirm the version.
+    let depends_on_version =
+        needed > PREVIOUS && spec.group != Group::Cluster || spec.group == Group::Scripting;
     if depends_on_version && !caller.shared.has_version(needed) {
         Box::pin(version::require(&caller.shared.handle, needed)).await?;
     }

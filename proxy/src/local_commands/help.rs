@@ -209,6 +209,8 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "REPLACE <id> <new-id> <addr:port> [FORCE]",
     "    Add a node that replaces another when it has caught up.",
     "    Return the new node's id and the cluster's.",
+    "RETRY",
+    "    Make this parked node try its entry again.",
     "VOID <index>[:<number>] [FORCE]",
     "    Save a command that has parked the members, and skip it on all of them. Refused if one has applied it.",
     "    Also refused if a member is absent, unless FORCE is given.",

@@ -10,6 +10,7 @@
 //! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's storage server and what was exported, when that server is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
 //! | `RAFT.NODE VOID position [FORCE]` | a map of the voided position, the node and path of the saved command, and the absent members |
+//! | `RAFT.NODE RETRY` | `OK` when this parked node is about to try its entry again |
 //! | `RAFT.NODE COMPACT` | `OK` once this node's files are compacted |
 //! | `RAFT.NODE LIST` | a map for each member: its id, addresses, health and links to the other members |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` once the target is the leader |
@@ -84,6 +85,7 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
         }
         ("detach", rest) => return detach(context, rest).await,
         ("void", [position, rest @ ..]) => return void(context, position, force(rest)?).await,
+        ("retry", []) => return context.shared.handle.retry_parked().map(|()| Reply::OK).map_err(failed),
         ("rebuild", [source]) => {
             context.shared.handle.rebuild_from(node_id(source)?).await.map_err(failed)?;
             return Ok(Reply::OK);

@@ -37,6 +37,11 @@ pub trait AdminService: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
     }
 
+    /// Makes this parked node try its entry again.
+    fn retry_parked(&self) -> Result<(), ChangeError> {
+        Err(ChangeError::StandAlone)
+    }
+
     /// This node's status.
     fn status(&self) -> NodeStatus;
 

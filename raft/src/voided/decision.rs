@@ -41,7 +41,7 @@ impl fmt::Display for Void {
     }
 }
 
-/// What an operator wants voided: `INDEX:NUMBER`, `INDEX:all`, or `INDEX` for the command that the alarm names.
+/// What an operator wants voided: `INDEX:NUMBER`, `INDEX:all`, or `INDEX` for what the parked node advises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoidTarget {
     pub(crate) index: u64,

@@ -9,8 +9,10 @@
 //! | a command is voided | applies the entry without it |
 //! | a peer has applied the entry | tries once more, and after another death installs that peer's snapshot |
 //! | a pause has passed | tries again, because `kill -9` cannot be told from an OOM kill |
+//! | an operator asks for it | tries again |
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -27,6 +29,7 @@ use crate::apply::monitor::Monitor;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::log_store::LogStore;
+use crate::membership::change::ChangeError;
 use crate::network::message::{Pace, StatusReport};
 use crate::network::pool::Pool;
 use crate::network::{path, wire};
@@ -54,6 +57,7 @@ pub(super) struct Parked {
     term: u64,
     last_log: u64,
     cluster_version: u16,
+    is_retry_requested: AtomicBool,
 }
 
 /// How long a node waits before it tries the entry again; `None` if it does not park.
@@ -133,13 +137,14 @@ impl Voiding {
         let (index, members) = (crash.last.index, members_of(&parked.membership));
         let parked = Arc::new(parked);
         self.parked.store(Some(Arc::clone(&parked)));
-        let Suspect { number, name, user, .. } = &parked.suspect;
+        let Suspect { name, user, .. } = &parked.suspect;
         tracing::error!(
             index,
             command = name,
             user,
-            "this node is parked: {}; `raft-proxy ctl void {index}:{number}` skips it",
-            parked.suspect
+            "this node is parked: {}; `raft-proxy ctl retry` tries again, and `raft-proxy ctl void {}` skips it",
+            parked.suspect,
+            parked.suspect.position()
         );
         let (began, mut failures) = (Instant::now(), 0);
         loop {
@@ -153,7 +158,8 @@ impl Voiding {
             let state = self.ledger.state();
             if state.pledges.is_empty() {
                 let may_be_innocent = !sources.is_empty() && pause == FIRST_PAUSE;
-                if state.voids.len() != crash.voids || may_be_innocent || began.elapsed() >= pause {
+                let is_due = began.elapsed() >= pause || parked.is_retry_requested.load(Ordering::Relaxed);
+                if state.voids.len() != crash.voids || may_be_innocent || is_due {
                     break;
                 }
                 if !sources.is_empty() {
@@ -168,6 +174,14 @@ impl Voiding {
         }
         self.parked.store(None);
         tracing::warn!(index, "this node is no longer parked");
+        Ok(())
+    }
+
+    /// Ends the pause of this parked node.
+    pub(crate) fn retry(&self) -> Result<(), ChangeError> {
+        let parked = self.parked.load_full();
+        let parked = parked.ok_or_else(|| ChangeError::Refused("this node is not parked".to_owned()))?;
+        parked.is_retry_requested.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -283,7 +297,14 @@ impl Parked {
             log.reader().last_membership(suspect.index..last_log + 1).await.map_err(StartError::raft)?;
         let membership = newest.unwrap_or_else(|| mark.membership.membership().clone());
         let term = log.current_vote().unwrap_or_default().leader_id.term;
-        Ok(Some(Self { suspect, membership, term, last_log, cluster_version: mark.version }))
+        Ok(Some(Self {
+            suspect,
+            membership,
+            term,
+            last_log,
+            cluster_version: mark.version,
+            is_retry_requested: false.into(),
+        }))
     }
 }
 

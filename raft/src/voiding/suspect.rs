@@ -19,8 +19,8 @@ pub(super) struct Suspect {
     /// The number in the entry of each of them.
     numbers: Vec<u32>,
     crash: Crash,
-    /// The number, name and user of the command that is to blame.
-    pub(super) number: u32,
+    /// The number, name and user of the command that was executing, or else of the slowest.
+    number: u32,
     pub(super) name: String,
     pub(super) user: String,
 }
@@ -39,10 +39,24 @@ impl Suspect {
         Some(Self { index: crash.last.index, batch, numbers, crash, number, name, user })
     }
 
+    /// Whether one command is to blame. The slowest of many may be innocent.
+    fn is_one_command(&self) -> bool {
+        self.crash.executing.is_some() || self.numbers.len() == 1
+    }
+
+    /// What to void, as `ctl void` takes it.
+    pub(super) fn position(&self) -> String {
+        if self.is_one_command() {
+            format!("{}:{}", self.index, self.number)
+        } else {
+            format!("{}:all", self.index)
+        }
+    }
+
     pub(super) fn select(&self, selection: Selection) -> Result<Void, String> {
         let number = match selection {
-            Selection::Suspect => self.number,
-            Selection::All => 0,
+            Selection::Suspect if self.is_one_command() => self.number,
+            Selection::Suspect | Selection::All => 0,
             Selection::Command(number) if self.numbers.contains(&number.get()) => number.get(),
             Selection::Command(number) => {
                 return Err(format!("entry {} applies no command {number}", self.index));
@@ -69,14 +83,10 @@ impl Suspect {
 /// Names no key and no value.
 impl fmt::Display for Suspect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { index, number, name, user, crash, numbers, .. } = self;
+        let Self { index, number, name, user, crash, .. } = self;
         let fault =
             if crash.timed_out { "exceeds raft.apply_timeout" } else { "has killed this node repeatedly" };
-        let place = if crash.executing.is_some() || numbers.len() == 1 {
-            "in"
-        } else {
-            "outside its commands; the slowest is"
-        };
+        let place = if self.is_one_command() { "in" } else { "outside its commands; the slowest is" };
         write!(f, "entry {index} {fault}, {place} command {index}:{number} ({name} by user {user})")
     }
 }
@@ -124,8 +134,17 @@ mod tests {
     }
 
     #[test]
+    fn no_single_command_is_blamed_for_a_death_between_commands() {
+        for (executing, position) in [(Some(1), "0:3"), (None, "0:all")] {
+            let suspect = suspect(executing);
+            assert_eq!(suspect.position(), position);
+            assert_eq!(suspect.select(Selection::Suspect).unwrap().to_string(), position);
+        }
+    }
+
+    #[test]
     fn the_selected_commands_are_saved() {
-        let (directory, suspect) = (tempfile::tempdir().unwrap(), suspect(None));
+        let (directory, suspect) = (tempfile::tempdir().unwrap(), suspect(Some(1)));
         let saved = |selection| {
             let path = suspect.save(suspect.select(selection).unwrap(), directory.path()).unwrap();
             std::fs::read_to_string(path).unwrap().replace("\r\n", " ")

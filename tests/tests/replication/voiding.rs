@@ -165,6 +165,20 @@ fn an_endless_loop_is_voided() {
 
 #[test]
 #[ignore = "make test-all: slow"]
+fn after_a_timeout_a_parked_node_tries_again_on_request() {
+    let mut cluster = start(&[Engine::Embedded], &[0], &[("raft.apply_timeout", "1s")]);
+    assert_fails(ctl(&cluster, 0, "retry"), "not parked");
+    plant(&mut cluster.connect(0), words("SET hidden-key fault:loop"));
+    until_parked(&mut cluster);
+    cluster.nodes[0].environment.clear();
+    cluster.restart(0);
+    wait_for("the node to park again", || alarm(&cluster, 0).is_some());
+    json(ctl(&cluster, 0, "retry"));
+    assert_content(&cluster, Some("fault:loop"));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
 fn a_stack_overflow_is_voided_on_an_only_member() {
     engine::on_each(|engine| a_planted_fault_is_voided(&[engine], "fault:overflow", &[]));
 }

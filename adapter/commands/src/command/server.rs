@@ -225,6 +225,7 @@ static RAFT_NODE: &[Spec] = &[
         .syntax("node-id:integer [FORCE]"),
     cluster("replace", -5, "O(1)", "Replaces a node with a new one when that has caught up.")
         .syntax("node-id:integer new-id:integer address [FORCE]"),
+    cluster("retry", 2, "O(1)", "Makes this parked node try its entry again.").brought_by(8),
     cluster("void", -3, "O(N) where N is the size of the entry", "Voids a command that no member can apply.")
         .syntax("position [FORCE]")
         .brought_by(7),

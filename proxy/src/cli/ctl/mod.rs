@@ -92,6 +92,7 @@ pub(super) fn command() -> Command {
                 .arg(operand("mode", "MODE", "Whether writes are refused").value_parser(["on", "off"])),
         )
         .subcommand(void::command())
+        .subcommand(Command::new("retry").about("Make a parked node try its entry again"))
         .subcommand(
             Command::new("compact").about("Free a node's disk space of deleted data, and wait for that"),
         )
@@ -162,6 +163,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             call.change(&["RAFT.CLUSTER", "READONLY", mode], format_args!("read-only mode is {mode}"))
         }
         "void" => void::run(&call),
+        "retry" => call.change(&["RAFT.NODE", "RETRY"], "the node tries the entry again"),
         "compact" => {
             call.patient_client()?.call(&["RAFT.NODE", "COMPACT"])?;
             call.show("The node's files are compacted", json!({ "compacted": true }))

@@ -172,6 +172,10 @@ impl AdminService for NodeLifecycle {
         Box::pin(async move { self.voiding().ok_or_else(|| self.absent_change())?.void(target, force).await })
     }
 
+    fn retry_parked(&self) -> Result<(), ChangeError> {
+        self.voiding().ok_or_else(|| self.absent_change())?.retry()
+    }
+
     fn health_view(&self) -> HealthView {
         match self.replica() {
             Some(replica) => replica.health.view(),

@@ -45,6 +45,7 @@ const VERBS: &[(&str, &str)] = &[
     ("compact", "RAFT.NODE COMPACT"),
     ("detach", "RAFT.NODE DETACH"),
     ("void 999999", "RAFT.NODE VOID"),
+    ("retry", "RAFT.NODE RETRY"),
     ("transfer 9", "RAFT.TRANSFER_LEADER"),
     ("user add app", "ACL USERS"),
     ("user list", "ACL LIST"),
