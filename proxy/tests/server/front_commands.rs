@@ -303,7 +303,9 @@ async fn watching_many_keys_does_not_take_quadratic_time() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let keys: String = (0..KEYS).map(|n| format!("$9\r\nkey{n:06}\r\n")).collect();
+    let pairs = keys.replace("$9", "$0\r\n\r\n$9");
+    client.ask(format!("*{}\r\n$4\r\nMSET\r\n$1\r\nk\r\n{pairs}$0\r\n\r\n", 2 * KEYS + 3), "+OK\r\n").await;
     let watch = format!("*{}\r\n$5\r\nWATCH\r\n{keys}", KEYS + 1);
     client.ask(watch.clone() + &watch, "+OK\r\n+OK\r\n").await;
-    client.ask("MULTI\r\nGET key000000\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n").await;
+    client.ask("MULTI\r\nGET key000000\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n$0\r\n\r\n").await;
 }

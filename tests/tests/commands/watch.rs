@@ -139,6 +139,29 @@ fn watch_detects_a_missing_key_that_is_created_and_deleted() {
 
 #[test]
 #[ignore = "make test-all: slow"]
+fn a_missing_key_that_is_watched_without_a_majority_aborts_once_that_is_back() {
+    let mut cluster = Cluster::start(&[Engine::Embedded; 2]);
+    let watch = |queued| {
+        let mut client = cluster.client(0);
+        client.check(&[("RAFT.CONSISTENCY eventual", "+OK")]);
+        (client, queued)
+    };
+    let mut watching = ["GET x", "GET x", "SET x 1"].map(watch);
+    cluster.kill(1);
+    wait_for("the majority's loss", || cluster.client(0).ask("CLUSTER INFO").contains("cluster_state:fail"));
+    for (client, queued) in &mut watching {
+        client.check(&[("WATCH lock", "+OK"), ("MULTI", "+OK"), (queued, "+QUEUED")]);
+    }
+    assert_ne!(watching[0].0.ask("EXEC"), "null-array");
+    cluster.launch(1);
+    cluster.settle();
+    cluster.client(0).check(&[("SET lock 1", "+OK"), ("DEL lock", ":1")]);
+    wait_for("the majority", || cluster.client(0).ask("CLUSTER INFO").contains("cluster_state:ok"));
+    watching[1..].iter_mut().for_each(|(client, _)| client.check(&[("EXEC", "null-array")]));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
 fn a_missing_key_guards_a_counter_against_concurrent_lock_holders() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     thread::scope(|scope| {

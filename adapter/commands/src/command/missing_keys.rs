@@ -27,8 +27,8 @@ const MAX_IDLE_MS: u64 = 60 * 60 * 1000;
 const MAX_NAME: usize = 256;
 const BY_NAME: u8 = 0;
 const BY_HASH: u8 = 1;
-/// The token for a key that exists. No registration has it.
-const NEVER: u64 = 1 << 53;
+/// The token for a key that exists, or could not be registered. No registration has it.
+pub const NEVER: u64 = 1 << 53;
 
 /// A sorted set of the registrations, scored by their tokens.
 pub(super) const REGISTRY: &[u8] = b"watched missing keys";

@@ -297,7 +297,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut replies =
             self.store.read_together(&mut self.caller, &mut self.counts, calls, &tracked).await?;
         let found = revisions_of(replies.split_off(own.min(replies.len())))?;
-        Ok(found.iter().eq(watched.values()).then_some(replies))
+        Ok(self.is_unchanged(watched, &found).then_some(replies))
     }
 }
 

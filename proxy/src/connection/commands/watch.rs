@@ -1,7 +1,7 @@
 //! `WATCH` reads the revisions of its keys on this node, at the connection's level, so later reads are at least as recent.
 //! [Missing keys](missing_keys) are also registered through the log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use adapter::batch::CommandBuffer;
@@ -18,9 +18,11 @@ use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 use crate::session::watched_bytes;
 
-/// A connection that watches more keys registers no further ones, so that it cannot evict its own registrations.
-const MAX_REGISTERED: usize = 16_384;
+/// The most missing keys that a connection watches, so that it cannot evict its own registrations.
+const MAX_MISSING: usize = 16_384;
 
+const TOO_MANY_MISSING: Reply =
+    Reply::error("ERR a connection can watch at most 16384 keys that do not exist");
 const TOO_MANY_WATCHED: Reply = Reply::error("ERR the watched keys are larger than query_buffer_bytes");
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
@@ -52,13 +54,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         {
             return Err(TOO_MANY_WATCHED);
         }
-        self.caller.session.watched.count += new.len();
+        let (count, registered) = (new.len(), watched.len() - self.caller.session.watched.count);
         let mut conditions = self.read_revisions(new.into_iter().collect()).await?;
-        if conditions.iter().any(|(_, revision)| *revision == 0) && self.can_register() {
-            let missing =
-                conditions.extract_if(.., |(_, revision)| *revision == 0).map(|(key, _)| key).collect();
-            conditions.extend(Box::pin(self.register(missing)).await?);
+        let missing: Vec<_> =
+            conditions.extract_if(.., |(_, revision)| *revision == 0).map(|(key, _)| key).collect();
+        if registered + missing.len() > MAX_MISSING {
+            return Err(TOO_MANY_MISSING);
         }
+        if !missing.is_empty() && self.can_register() {
+            conditions.extend(Box::pin(self.register(missing)).await?);
+        } else {
+            for key in missing {
+                conditions.extend([
+                    (missing_keys::registration(key.database, &key.key), missing_keys::NEVER),
+                    (key, 0),
+                ]);
+            }
+        }
+        self.caller.session.watched.count += count;
         self.caller.session.watched.keys.extend(conditions);
         Ok(())
     }
@@ -71,11 +84,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(keys.into_iter().zip(revisions_of(replies)?).collect())
     }
 
-    /// A weaker consistency level works without a majority, and then compares only the revisions.
+    /// Whether the watched revisions are those that a read-only transaction has found. A key that could not be registered
+    /// may have been created and deleted, once this node takes part in writes again.
+    pub(super) fn is_unchanged(&self, watched: &BTreeMap<DatabaseKey, u64>, found: &[u64]) -> bool {
+        let holds = |(watched, found): (&u64, &u64)| {
+            watched == found || *watched == missing_keys::NEVER && !self.can_register()
+        };
+        watched.len() == found.len() && watched.values().zip(found).all(holds)
+    }
+
+    /// Reads at a weaker consistency level work without a majority.
     fn can_register(&self) -> bool {
         let shared = &self.caller.shared;
-        self.caller.session.watched.count <= MAX_REGISTERED
-            && shared.handle.room() != raft::Room::Exhausted
+        shared.handle.room() != raft::Room::Exhausted
             && (self.caller.session.consistency.is_linearizable() || shared.handle.proxies().has_majority())
     }
 
@@ -132,11 +153,17 @@ mod tests {
 
     #[tokio::test]
     async fn missing_keys_are_registered_up_to_the_limit() {
-        for n in MAX_REGISTERED - 1..=MAX_REGISTERED + 1 {
+        for n in MAX_MISSING - 1..=MAX_MISSING + 1 {
             let mut node = Fixture::start().await;
             let keys: Vec<String> = (0..n).map(|key| key.to_string()).collect();
-            node.run(&format!("WATCH {};SET 0 v;DEL 0;MULTI", keys.join(" "))).await;
-            assert_eq!(node.run("EXEC").await, if n <= MAX_REGISTERED { "*-1\r\n" } else { "*0\r\n" }, "{n}");
+            node.run(&format!(
+                "SET exists v;WATCH exists {};WATCH {};SET 0 v;DEL 0;MULTI",
+                keys[0],
+                keys[1..].join(" ")
+            ))
+            .await;
+            let reply = node.run("EXEC").await;
+            assert!(reply.starts_with(if n <= MAX_MISSING { "*-1" } else { "-EXECABORT" }), "{n}: {reply}");
         }
     }
 }
