@@ -7,6 +7,7 @@ use adapter::events::{Class, Event, EventInterest, Listener};
 use bytes::Bytes;
 use conf::{KeyspaceEvents, Live};
 
+use crate::clients::Client;
 use crate::pubsub::Subscriptions;
 
 /// A storage listener that publishes events to this node's subscribers. Every node has its own.
@@ -49,16 +50,19 @@ impl Listener for StorageEvents {
 }
 
 impl StorageEvents {
-    /// Publishes the keyspace and keyevent notifications for a key.
+    /// Publishes the keyspace and keyevent notifications for a key, to the subscribers whose users see it.
     fn notify(&self, chosen: KeyspaceEvents, name: &'static str, database: u8, key: &Bytes) {
         let name = Bytes::from_static(name.as_bytes());
         let channel =
             |about: &str, what: &[u8]| [format!("__{about}@{database}__:").as_bytes(), what].concat().into();
+        let sees = |client: &Client, _: Option<&Bytes>| {
+            client.shown().user.as_ref().is_none_or(|user| user.hears_of(key))
+        };
         if chosen.has(b'K') {
-            self.subscriptions.publish_logged(&channel("keyspace", key), &name, false);
+            self.subscriptions.publish_to(sees, &channel("keyspace", key), &name, false);
         }
         if chosen.has(b'E') {
-            self.subscriptions.publish_logged(&channel("keyevent", &name), key, false);
+            self.subscriptions.publish_to(sees, &channel("keyevent", &name), key, false);
         }
     }
 }

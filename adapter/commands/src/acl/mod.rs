@@ -84,6 +84,11 @@ impl User {
         self.selectors.iter().any(|selector| selector.allows_key(key, Access::default()))
     }
 
+    /// Whether the user gets the keyspace notifications of a key. Without key patterns, only its channels decide.
+    pub fn hears_of(&self, key: &[u8]) -> bool {
+        self.sees(key) || !self.selectors.iter().any(Selector::has_key_patterns)
+    }
+
     /// Whether the user may learn the name of every key.
     pub fn sees_all_keys(&self) -> bool {
         self.selectors.iter().any(Selector::reads_all_keys)

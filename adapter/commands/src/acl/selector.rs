@@ -251,6 +251,10 @@ impl Selector {
         self.has_all_keys || self.keys.iter().any(takes)
     }
 
+    pub(super) fn has_key_patterns(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
     /// Whether all keys may be read.
     pub(super) fn reads_all_keys(&self) -> bool {
         self.has_all_keys || self.keys.iter().any(|known| known.access.reads && known.pattern == "*")

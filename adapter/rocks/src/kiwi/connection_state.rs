@@ -40,9 +40,11 @@ impl ConnectionState {
     }
 }
 
-/// The message for a value that should be on Kiwi and is not.
+/// The message for a value that should be on Kiwi and is not. Only the log names the key, because users who may not see it
+/// read the status.
 pub(super) fn missing_value_message(key: &[u8]) -> String {
-    format!("a value of key '{}' is missing", key.escape_ascii())
+    tracing::warn!(key = %key.escape_ascii(), "Kiwi lacks a value");
+    "a value is missing; the log names its key".to_owned()
 }
 
 /// The most keys that wait for a repair. A Kiwi that has lost more is refilled as a whole.

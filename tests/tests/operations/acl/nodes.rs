@@ -360,5 +360,16 @@ fn a_user_with_key_patterns_lists_only_its_own_keys() {
         shop.check(&[("CLIENT TRACKING ON BCAST", "+OK")]);
         admin.check(&[("MSET other 1 shop:{s} 2", "+OK")]);
         assert_eq!(format!("{:?}", shop.receive().items()[1]), keys);
+
+        admin.check(&[
+            ("CONFIG SET notify-keyspace-events E$", "+OK"),
+            ("ACL SETUSER shop &*", "+OK"),
+            ("ACL SETUSER listener on >pw &* +subscribe", "+OK"),
+        ]);
+        let mut listeners = ["shop", "listener"].map(|user| login(cluster.ports()[0], user));
+        listeners.iter_mut().for_each(|listener| drop(listener.ask("SUBSCRIBE __keyevent@0__:set")));
+        admin.check(&[("MSET other 1 shop:{s} 2", "+OK")]);
+        let first = listeners.map(|mut listener| format!("{:?}", listener.receive().items()[2]));
+        assert_eq!(first, [key, r#""other""#]);
     });
 }
