@@ -22,6 +22,14 @@ pub const WITH_SINGLE_METER: u16 = 8;
 pub const WITH_KEPT_PLACES: u16 = 8;
 /// The picks of `SPOP` with a count are independent of each other.
 pub const WITH_INDEPENDENT_POPS: u16 = 8;
+/// A write is charged for the records and pages that it rewrites, whatever its command.
+pub const WITH_CHARGED_REWRITES: u16 = 8;
+/// A transaction that exceeds a limit is rolled back as a whole.
+pub const WITH_WHOLE_REFUSALS: u16 = 8;
+/// A command is not charged memory for what it reads and discards.
+pub const WITH_FREE_DISCARDS: u16 = 8;
+/// An edit of a few elements in a list takes bounded memory.
+pub const WITH_BOUNDED_SHIFTS: u16 = 8;
 /// `XREADGROUP` returns a consumer's whole history.
 pub const WITH_WHOLE_HISTORY: u16 = 8;
 /// `OBJECT IDLETIME` is an error instead of 0.
