@@ -22,13 +22,13 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
     files(loaded)?;
     crate::backup::check(loaded)?;
     crate::plugin::check(loaded)?;
-    if loaded.config.cluster.enabled { membership(loaded) } else { Ok(()) }
+    if loaded.config.cluster.enabled { membership(loaded).and_then(|()| raft_port(loaded)) } else { Ok(()) }
 }
 
 /// Returns a warning for each valid setting that exposes a listener without authentication.
 /// `acl_needs_login` is true if an ACL disables the default user or gives it a password.
 pub fn dangers(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
-    let (listen, cluster) = (&config.listen, &config.cluster);
+    let listen = &config.listen;
     let mut found = Vec::new();
     let doors = [
         ("listen.resp", Some(listen.resp)),
@@ -52,13 +52,6 @@ pub fn dangers(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
                  all data; set listen.password"
             )
         });
-    }
-    if cluster.enabled && cluster.secret.is_empty() && is_open(listen.raft) {
-        found.push(format!(
-            "cluster.secret is empty: anybody who reaches listen.raft ({}) can impersonate a member, and \
-             read and change all data; set cluster.secret, or listen on 127.0.0.1",
-            listen.raft
-        ));
     }
     found
 }
@@ -157,6 +150,21 @@ fn encryption(loaded: &Loaded) -> Result<(), ConfigError> {
                 "needs client_auth: without it, clients are not asked for a certificate",
             );
         }
+    }
+    Ok(())
+}
+
+/// A Raft port that other machines may reach must be able to tell members from other callers.
+fn raft_port(loaded: &Loaded) -> Result<(), ConfigError> {
+    let ClusterConfig { listen, cluster, tls_raft, .. } = &loaded.config;
+    let is_mutual = (tls_raft.mode, tls_raft.client_auth) == (TlsMode::Require, ClientAuth::Required);
+    if is_open(listen.raft) && cluster.secret.is_empty() && !is_mutual {
+        let reason = format!(
+            "must be set, because other machines may reach listen.raft ({}); generate one with `openssl rand -hex \
+             32`, or listen on 127.0.0.1",
+            listen.raft
+        );
+        return Err(loaded.error("cluster.secret", reason));
     }
     Ok(())
 }
@@ -363,16 +371,40 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
             super::dangers(&loaded.config, false)
         };
         assert!(dangers(GOOD).is_empty());
-        let open = "[listen]\nresp = \"0.0.0.0:6400\"\nraft = \"0.0.0.0:16400\"\nhttp = \"[::]:9640\"\n";
+        let open = "[listen]\nresp = \"0.0.0.0:6400\"\nhttp = \"[::]:9640\"\n";
         let found = dangers(open);
-        assert_eq!(found.len(), 2, "{found:?}");
+        assert_eq!(found.len(), 1, "{found:?}");
         let doors = "listen.resp (0.0.0.0:6400) and listen.http ([::]:9640)";
         assert!(found[0].contains(doors) && found[0].contains("refused"), "{found:?}");
-        assert!(found[1].contains("cluster.secret is empty"), "{found:?}");
         let found = dangers(&format!("{open}protected_mode = false\n"));
         assert!(found[0].contains("anybody who reaches listen.resp"), "{found:?}");
         let safe = format!("{open}password = \"pw\"\n{}", &GOOD[1..]);
         assert!(dangers(&safe).is_empty(), "{:?}", dangers(&safe));
+    }
+
+    #[test]
+    fn a_public_raft_port_needs_a_secret_or_mutual_tls() {
+        let public = "[listen]\nraft = \"0.0.0.0:16400\"\n";
+        let tls = format!("{public}[tls_raft]\ncert_file = \"c\"\nkey_file = \"k\"\nca_file = \"a\"\n");
+        for text in [
+            public.to_owned(),
+            format!("{public}[cluster]\nmembers = [\"1=a:16400\"]\n"),
+            format!("{tls}mode = \"prefer\"\n"),
+            format!("{tls}mode = \"require\"\nclient_auth = \"optional\"\n"),
+        ] {
+            assert!(
+                error_of(&text).contains("cluster.secret: must be set, because other machines"),
+                "{text}"
+            );
+        }
+        for text in [
+            public.replace("0.0.0.0", "[::1]"),
+            format!("{public}[cluster]\nenabled = false\n"),
+            format!("{public}[cluster]\nsecret = \"0123456789abcdef\"\n"),
+            format!("{tls}mode = \"require\"\n"),
+        ] {
+            assert!(load(Some((Path::new("c"), &text)), |_| None, &[]).is_ok(), "{text}");
+        }
     }
 
     #[test]

@@ -125,15 +125,25 @@ fn a_node_without_a_password_serves_its_own_machine_only() {
 }
 
 #[test]
+fn a_public_raft_port_without_a_secret_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let public = ["--listen-raft", "0.0.0.0:0", "--node-data-dir", dir.path().to_str().unwrap()];
+    for verb in [&["check"][..], &["serve", "--until-stdin-closes"]] {
+        let output = run(&[verb, &public[..]].concat());
+        let said = text(&output);
+        assert!(!output.status.success() && said.contains("cluster.secret: must be set"), "{said}");
+    }
+}
+
+#[test]
 fn check_and_serve_warn_about_wildcard_addresses_without_a_password() {
     let everywhere =
-        ["--listen-resp", "0.0.0.0:0", "--listen-raft", "0.0.0.0:0", "--listen-http", "0.0.0.0:0"];
+        ["--listen-resp", "0.0.0.0:0", "--listen-raft", "127.0.0.1:0", "--listen-http", "0.0.0.0:0"];
     let output = run(&[&["check"], &everywhere[..]].concat());
     let said = text(&output);
     assert!(output.status.success(), "{said}");
     assert!(!said.contains("is good") && said.contains("is not safe"), "{said}");
     assert!(said.contains("no password is set, so remote clients are refused"), "{said}");
-    assert!(said.contains("cluster.secret is empty: anybody who reaches listen.raft"), "{said}");
     let open = text(&run(&[&["check", "--listen-protected-mode", "false"], &everywhere[..]].concat()));
     assert!(open.contains("anybody who reaches listen.resp (0.0.0.0:0) and listen.http"), "{open}");
     let mut safe = Command::new(binary());
