@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 /// Whether a listener uses TLS. The four modes let a cluster migrate without downtime, like MongoDB's `disabled`,
-/// `allowTLS`, `preferTLS` and `requireTLS`.
+/// `allowTLS`, `preferTLS` and `requireTLS`. Nodes encrypt a plaintext connection between them with the cluster secret.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsMode {
     /// Plaintext only.

@@ -325,14 +325,14 @@ pub fn handshake(bytes: &[u8]) {
 
 fn handshake_seeds() -> Vec<Vec<u8>> {
     let name = b"KIWI-RAFT PEER\r\n";
-    let (versions, nonce, proof) = ([1, 0, 2, 0], [7; 32], [9; 32]);
+    let (versions, nonce, proof) = ([2, 0, 3, 0], [7; 32], [9; 32]);
     // A claim: the caller's node ID, the target node ID and the cluster ID.
     let claim = [&2_u64.to_le_bytes()[..], &1_u64.to_le_bytes(), b"\x04fuzz"].concat();
     // A welcome: the verdict, the node ID and the cluster ID.
     let welcome = [&b"\0"[..], &2_u64.to_le_bytes(), b"\x04fuzz"].concat();
     vec![
         [&[0], &name[..], &versions, &nonce, &claim, &proof].concat(),
-        [&[1], &name[..], &versions, &[2, 0], &nonce, &proof, &welcome, &proof].concat(),
+        [&[1], &name[..], &versions, &[3, 0], &nonce, &proof, &welcome, &proof].concat(),
         [&[1], &name[..], &[7, 0, 9, 0, 0, 0], &[0; 32], &proof].concat(),
         b"\0GET / HTTP/1.1\r\n\r\n".to_vec(),
         b"\x01-ERR unknown command\r\n".to_vec(),

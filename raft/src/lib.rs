@@ -25,7 +25,7 @@
 //! | | [`apply`] | state shared with the task that applies batches |
 //! | Log | [`disk_space`] | the reserve for a full disk |
 //! | | [`log_store`] | the Raft log: group fsync and a cache of recent entries |
-//! | | [`legacy`] | converts the logs of earlier releases |
+//! | | [`legacy`] | the logs and the peer protocol of earlier releases |
 //! | Transport | [`discovery`] | resolves members' addresses |
 //! | | [`network`] | authenticated connections and requests to peers |
 //! | | [`health`] | a shared view of every link between members |

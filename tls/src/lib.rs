@@ -6,6 +6,7 @@
 //! | [`loaded`] | builds and validates the rustls configurations |
 //! | [`renewal`] | reloads the files when they change |
 //! | [`stream`] | a plaintext or TLS connection, detected from its first byte |
+//! | [`shared`] | TLS from shared keys instead of certificates |
 //! | [`refused`] | reports failed handshakes |
 //! | [`files`] | loads PEM files |
 //! | [`certificate`] | extracts a certificate's validity period and identities |
@@ -24,10 +25,12 @@ mod peer;
 mod port;
 mod refused;
 mod renewal;
+mod shared;
 mod stream;
 
 pub use files::TlsError;
 pub use port::Port;
 pub use refused::{Refused, observe};
 pub use renewal::{expiries, refresh, reload};
-pub use stream::Stream;
+pub use shared::{Offer, SharedKeys};
+pub use stream::{Stream, Transport};

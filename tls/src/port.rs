@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use conf::{Tls, TlsMode};
+use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -11,7 +12,10 @@ use crate::files::TlsError;
 use crate::loaded::Loaded;
 use crate::peer::name_of;
 use crate::renewal::Watched;
-use crate::stream::Stream;
+use crate::stream::{PEER_PORT, PEER_READ_BYTES, Stream};
+
+/// The smallest capacity of a `BufReader`. Every read bypasses it.
+const UNBUFFERED: usize = 1;
 
 /// A port's TLS mode, certificate, key and trusted CAs.
 #[derive(Debug)]
@@ -21,13 +25,20 @@ pub struct Port {
     mode: TlsMode,
     /// `None` if TLS is off.
     files: Option<Arc<Watched>>,
+    /// The size of the read buffer under TLS.
+    read_bytes: usize,
 }
 
 impl Port {
     /// Loads a port's TLS files. `name` identifies the port in logs and metrics.
     pub fn open(name: &'static str, settings: &Tls) -> Result<Self, TlsError> {
         let files = (settings.mode != TlsMode::Off).then(|| Watched::open(name, settings)).transpose()?;
-        Ok(Self { name, mode: settings.mode, files })
+        Ok(Self { name, mode: settings.mode, files, read_bytes: UNBUFFERED })
+    }
+
+    /// Like `open`, for the port between nodes.
+    pub fn for_peers(settings: &Tls) -> Result<Self, TlsError> {
+        Ok(Self { read_bytes: PEER_READ_BYTES, ..Self::open(PEER_PORT, settings)? })
     }
 
     /// Reads the files without opening a port. Returns why clients would refuse its certificate, if they would.
@@ -44,7 +55,7 @@ impl Port {
 
     /// A port without TLS.
     pub fn plain() -> Self {
-        Self { name: "", mode: TlsMode::Off, files: None }
+        Self { name: "", mode: TlsMode::Off, files: None, read_bytes: UNBUFFERED }
     }
 
     /// Publishes the certificate expiry metric, for a port opened before the metrics recorder was installed.
@@ -58,6 +69,7 @@ impl Port {
     pub fn accept(&self, stream: TcpStream) -> Stream {
         let Some(files) = &self.files else { return Stream::plain(stream) };
         let acceptor = TlsAcceptor::from(Arc::clone(&files.current().server));
+        let stream = BufReader::with_capacity(self.read_bytes, stream);
         Stream::accepted(stream, acceptor, self.mode != TlsMode::Require, self.name)
     }
 
@@ -71,6 +83,7 @@ impl Port {
         let client = files.current().client.clone();
         let client = client.ok_or_else(|| refused("there is no CA to verify other nodes with"))?;
         let name = name_of(address).map_err(refused)?;
+        let stream = BufReader::with_capacity(self.read_bytes, stream);
         let stream = Stream::called(TlsConnector::from(client).connect(name, stream).await?);
         match stream.node() {
             Some(other) if node != 0 && other != node => {

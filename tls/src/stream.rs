@@ -12,7 +12,7 @@ use std::time::Duration;
 use conf::CertificateUser;
 use futures_util::FutureExt;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, DuplexStream, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::unconstrained;
 use tokio::time::{Timeout, timeout};
@@ -20,11 +20,31 @@ use tokio_rustls::{Accept, TlsAcceptor, TlsStream, client};
 
 use crate::certificate::{self, CertificateInfo};
 use crate::refused;
+use crate::shared::{Offer, SharedKeys};
 
 /// The type of the record that a handshake begins with.
 const HANDSHAKE: u8 = 0x16;
 /// The handshake timeout, from the first byte. A stalled handshake holds memory and a connection slot until then.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The name of the port between nodes, in logs and metrics.
+pub(crate) const PEER_PORT: &str = "raft";
+/// rustls asks for 4 KiB at a time, which is too many system calls for log entries and snapshots.
+pub(crate) const PEER_READ_BYTES: usize = 64 << 10;
+/// The label of the `tls-exporter` channel binding; see RFC 9266.
+const BINDING_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
+
+/// The socket under TLS.
+type Buffered = BufReader<TcpStream>;
+
+/// How a connection crosses the network.
+#[derive(Clone, Copy, Debug)]
+pub enum Transport {
+    /// Without encryption.
+    Plaintext,
+    /// With TLS. Only the two ends of this very session have the same channel binding.
+    Tls([u8; 32]),
+}
 
 /// A plaintext or TLS connection.
 pub struct Stream(State);
@@ -35,15 +55,23 @@ enum State {
     Pipe(DuplexStream),
     /// Waiting for the first byte.
     New {
-        stream: Option<TcpStream>,
+        stream: Option<Box<Buffered>>,
         acceptor: TlsAcceptor,
         takes_plain: bool,
         port: &'static str,
     },
-    Accepting(Pin<Box<Timeout<Accept<TcpStream>>>>, &'static str, Option<SocketAddr>),
-    Encrypted(Box<TlsStream<TcpStream>>),
+    Accepting(Pin<Box<Timeout<Accept<Buffered>>>>, &'static str, Option<SocketAddr>),
+    Encrypted(Box<TlsStream<Buffered>>),
     /// The handshake has failed.
     Failed,
+}
+
+impl State {
+    fn accepting(socket: Buffered, acceptor: &TlsAcceptor, port: &'static str) -> Self {
+        // A failed handshake consumes the socket, so get the address now.
+        let address = socket.get_ref().peer_addr().ok();
+        Self::Accepting(Box::pin(timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket))), port, address)
+    }
 }
 
 impl std::fmt::Debug for Stream {
@@ -75,17 +103,52 @@ impl Stream {
 
     /// An inbound connection whose first byte selects plaintext or TLS.
     pub(crate) fn accepted(
-        stream: TcpStream,
+        stream: Buffered,
         acceptor: TlsAcceptor,
         takes_plain: bool,
         port: &'static str,
     ) -> Self {
-        Self(State::New { stream: Some(stream), acceptor, takes_plain, port })
+        Self(State::New { stream: Some(Box::new(stream)), acceptor, takes_plain, port })
     }
 
     /// An outbound TLS connection.
-    pub(crate) fn called(stream: client::TlsStream<TcpStream>) -> Self {
+    pub(crate) fn called(stream: client::TlsStream<Buffered>) -> Self {
         Self(State::Encrypted(Box::new(stream.into())))
+    }
+
+    /// How the connection crosses the network, after any handshake. `None` if it stays on this machine by its nature.
+    pub async fn transport(&mut self) -> io::Result<Option<Transport>> {
+        self.open().await?;
+        let binding = match &self.0 {
+            State::Unix(_) | State::Pipe(_) => return Ok(None),
+            State::Encrypted(stream) => match &**stream {
+                TlsStream::Client(own) => {
+                    own.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)
+                }
+                TlsStream::Server(own) => {
+                    own.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)
+                }
+            },
+            _ => return Ok(Some(Transport::Plaintext)),
+        };
+        Ok(Some(Transport::Tls(binding.map_err(io::Error::other)?)))
+    }
+
+    /// Encrypts the rest of a plaintext connection to another node.
+    pub async fn connect_shared(self, offer: Offer) -> io::Result<Self> {
+        Ok(Self::called(offer.complete(self.into_buffered()?).await?))
+    }
+
+    /// Encrypts the rest of a plaintext connection from another node.
+    pub async fn accept_shared(self, keys: &SharedKeys) -> io::Result<Self> {
+        let mut stream = Self(State::accepting(self.into_buffered()?, &keys.acceptor()?, PEER_PORT));
+        stream.open().await?;
+        Ok(stream)
+    }
+
+    fn into_buffered(self) -> io::Result<Buffered> {
+        let State::Plain(socket) = self.0 else { return Err(ErrorKind::Unsupported.into()) };
+        Ok(BufReader::with_capacity(PEER_READ_BYTES, socket))
     }
 
     /// The node ID in the peer's certificate. `None` if there is no certificate or it has no node ID.
@@ -110,7 +173,7 @@ impl Stream {
         };
         let (socket, ready) = match &self.0 {
             State::Plain(socket) => of_tcp(socket),
-            State::Encrypted(stream) => of_tcp(stream.get_ref().0),
+            State::Encrypted(stream) => of_tcp(stream.get_ref().0.get_ref()),
             State::Unix(socket) => {
                 (SockRef::from(socket), unconstrained(socket.ready(Interest::READABLE)).now_or_never())
             }
@@ -138,24 +201,16 @@ impl Stream {
                 State::New { stream, acceptor, takes_plain, port } => {
                     let Some(new) = stream.as_mut() else { return Poll::Ready(Err(gone())) };
                     let mut first = [0];
-                    let seen = ready!(new.poll_peek(cx, &mut ReadBuf::new(&mut first)))?;
+                    let seen = ready!(new.get_ref().poll_peek(cx, &mut ReadBuf::new(&mut first)))?;
                     let Some(new) = stream.take() else { return Poll::Ready(Err(gone())) };
                     self.0 = match (seen, first) {
-                        (1, [HANDSHAKE]) => {
-                            // A failed handshake consumes the socket, so get the address now.
-                            let address = new.peer_addr().ok();
-                            State::Accepting(
-                                Box::pin(timeout(HANDSHAKE_TIMEOUT, acceptor.accept(new))),
-                                port,
-                                address,
-                            )
-                        }
+                        (1, [HANDSHAKE]) => State::accepting(*new, acceptor, port),
                         (1, _) if !*takes_plain => {
                             self.0 = State::Failed;
                             let reason = "it is not encrypted, and this port requires TLS";
                             return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, reason)));
                         }
-                        _ => State::Plain(new),
+                        _ => State::Plain(new.into_inner()),
                     };
                 }
                 State::Accepting(accepting, port, address) => {

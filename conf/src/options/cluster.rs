@@ -18,8 +18,8 @@ static OPTIONS: &[ConfigOption] = &[
     option!(cluster.id: parsed(cluster_id), "text", "up to 64 letters, digits, - and _; empty to derive it from the members", Text,
         "The cluster's id, the same on all members. It is fixed at the first start."),
     secret(
-        live!(cluster.secret: parsed(cluster_secret), "text", "16 to 256 visible ASCII characters; required with two members or more", Text,
-        "The shared secret that authenticates every connection between nodes. It is never sent. Make it long and random (`openssl rand -hex 32`)."),
+        live!(cluster.secret: parsed(cluster_secret), "text", "16 to 256 visible ASCII characters; required with two members or more, or if listen.raft is not loopback", Text,
+        "The shared secret that authenticates and encrypts every connection between nodes. It is never sent. Make it long and random (`openssl rand -hex 32`)."),
     ),
     secret_file!("cluster" "secret_file"),
     secret(

@@ -4,12 +4,15 @@ use super::codec::{choice, path};
 use super::{ConfigOption, Form, Section};
 use crate::tls::{CLIENT_AUTHS, MODES, VERSIONS};
 
-pub(super) static SECTION: Section =
-    Section { name: "tls_raft", summary: "TLS between the nodes.", options: OPTIONS };
+pub(super) static SECTION: Section = Section {
+    name: "tls_raft",
+    summary: "Certificates between the nodes, which encrypt their traffic even without them.",
+    options: OPTIONS,
+};
 
 static OPTIONS: &[ConfigOption] = &[
     option!(tls_raft.mode: choice(MODES), "off | allow | prefer | require", "one of the four", Text,
-        "Whether nodes use TLS with each other. Move a running cluster from `off` to `require` through all four values, one node at a time: `allow` accepts both and connects in plaintext, `prefer` accepts both and connects with TLS."),
+        "Whether nodes verify each other by certificates, besides cluster.secret. Move a running cluster from `off` to `require` through all four values, one node at a time: `allow` accepts both and connects without certificates, `prefer` accepts both and connects with them."),
     option!(tls_raft.cert_file: path(), "path", "PEM; empty for the value in [tls]", Text,
         "The certificate chain presented to other nodes. It is reloaded when the file changes."),
     option!(tls_raft.key_file: path(), "path", "PEM; empty for the value in [tls]", Text,

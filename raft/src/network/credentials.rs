@@ -7,6 +7,7 @@ use conf::Live;
 use super::path;
 use super::secrets::Secrets;
 use super::version::Versions;
+use crate::legacy::PlaintextPeers;
 use crate::types::NodeId;
 use crate::voided::ledger::Ledger;
 
@@ -48,8 +49,10 @@ pub(crate) struct Credentials {
     pub(crate) cluster: Arc<str>,
     /// The secrets from which the handshake keys are derived.
     pub(crate) secrets: Secrets,
-    /// The supported peer protocol versions.
+    /// The supported peer protocol versions; see [`Self::offered`].
     pub(crate) versions: Versions,
+    /// Whether the versions without encryption are still in use.
+    pub(crate) plaintext: PlaintextPeers,
     /// The TLS configuration for peer connections.
     pub(crate) tls: Arc<tls::Port>,
     /// The voided commands, on which two nodes must agree before they replicate.
@@ -97,15 +100,21 @@ impl Credentials {
         }
         let secrets = Secrets::new(config.clone());
         let config = config.load();
-        let tls = Arc::new(tls::Port::open("raft", &config.tls_raft.or(&config.tls))?);
+        let tls = Arc::new(tls::Port::for_peers(&config.tls_raft.or(&config.tls))?);
         Ok(Self {
             node,
             cluster: cluster.into(),
             secrets,
             versions: Versions::spoken(),
+            plaintext: PlaintextPeers::of(&config.node.data_dir),
             tls,
             ledger: Arc::default(),
         })
+    }
+
+    /// The peer protocol versions that this node offers now.
+    pub(crate) fn offered(&self) -> Versions {
+        Versions { oldest: self.plaintext.oldest(self.versions.oldest), ..self.versions }
     }
 
     /// Whether a request to or from a peer must be refused.

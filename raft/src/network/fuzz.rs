@@ -6,6 +6,7 @@ use conf::{ClusterConfig, Live};
 use futures_util::FutureExt;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
+use tls::Transport;
 
 use super::credentials::Credentials;
 use super::frames::{self, Frame};
@@ -76,10 +77,11 @@ impl Node {
     /// and otherwise the server.
     pub fn takes(&self, said: &[u8], has_called: bool) -> bool {
         let mut stream = tokio::io::join(said, tokio::io::sink());
+        let transport = Some(Transport::Plaintext);
         let met = async {
             match has_called {
-                true => handshake::answer(&mut stream, &self.0, || {}).await.is_ok(),
-                false => handshake::call(&mut stream, &self.0, 2).await.is_ok(),
+                true => handshake::answer(&mut stream, transport, &self.0, || {}).await.is_ok(),
+                false => handshake::call(&mut stream, transport, &self.0, 2).await.is_ok(),
             }
         };
         // All input is in memory, so the future is ready immediately.

@@ -6,7 +6,7 @@
 //! | [`secrets`] | a node's current secrets, two during rotation |
 //! | [`version`] | protocol version negotiation |
 //! | [`credentials`] | a node's identity, and which callers it accepts |
-//! | [`handshake`] | mutual authentication |
+//! | [`handshake`] | mutual authentication, and the start of encryption |
 //! | [`gate`] | admission control for the Raft port |
 //! | [`body`] | outgoing bodies: in-memory slices or a stream |
 //! | [`pool`] | keep-alive connections to one peer, and calls over them |
@@ -22,7 +22,7 @@
 //! The server side is in [`crate::server`], and openraft's client in [`crate::replication`].
 //!
 //! A connection starts with the handshake, in which both sides prove knowledge of the secret without revealing it, and
-//! identify the cluster, the caller and the target node. HTTP/1.1 follows, without further authentication. One
+//! identify the cluster, the caller and the target node. HTTP/1.1 follows, inside TLS. One
 //! connection to each member is upgraded to frames, and carries the RPCs on the read and write paths.
 
 pub mod fuzz;

@@ -71,16 +71,16 @@ fn refusal(status: StatusCode, reason: &str) -> String {
     }
 }
 
-/// An authenticated HTTP connection and its protocol version.
+/// An authenticated HTTP connection.
 pub(crate) struct Connection {
     pub(super) sender: http1::SendRequest<Outgoing>,
-    version: Version,
     pub(super) proof: Proof,
 }
 
-/// The root key that authenticated a connection, and when.
+/// The root key and protocol version that authenticated a connection, and when.
 pub(crate) struct Proof {
     root: Key,
+    version: Version,
     since: Instant,
 }
 
@@ -280,8 +280,9 @@ impl Pool {
 
     async fn connect(&self, stage: &Stage) -> Result<Connection, CallError> {
         let connected = self.open(stage).await;
-        self.traffic
-            .connected(connected.as_ref().ok().map(|(address, connection)| (*address, connection.version)));
+        self.traffic.connected(
+            connected.as_ref().ok().map(|(address, connection)| (*address, connection.proof.version)),
+        );
         let (_, connection) = connected?;
         self.opened_ms.store(host::unix_ms(), Ordering::Relaxed);
         Ok(connection)
@@ -299,8 +300,7 @@ impl Pool {
             address,
             Connection {
                 sender,
-                version: met.version,
-                proof: Proof { root: met.root, since: Instant::now() },
+                proof: Proof { root: met.root, version: met.version, since: Instant::now() },
             },
         ))
     }
@@ -321,9 +321,8 @@ impl Pool {
     }
 
     async fn authenticate(&self, socket: Socket) -> Result<(Stream, AuthenticatedPeer), HandshakeError> {
-        let mut stream = socket.call(&self.credentials.tls, self.address(), self.target).await?;
-        let met = handshake::call(&mut stream, &self.credentials, self.target).await?;
-        Ok((stream, met))
+        let stream = socket.call(&self.credentials.tls, self.address(), self.target).await?;
+        handshake::connect(stream, &self.credentials, self.target).await
     }
 
     /// Whether a new connection is refused, or is accepted and dropped, as by a TCP proxy whose target is down.
@@ -407,10 +406,12 @@ impl Pool {
         Err(CallError::Refused { address: self.address().to_owned(), status, reason })
     }
 
-    /// Whether a connection must be replaced because the secret has changed. During rotation the peer may still use the
-    /// old secret for new connections too, so the minimum age avoids reconnecting for every call.
+    /// Whether a connection must be replaced because its protocol version is refused, or the secret has changed. During
+    /// rotation the peer may still use the old secret for new connections too, so the minimum age avoids reconnecting for
+    /// every call.
     fn is_outdated(&self, proof: &Proof) -> bool {
-        proof.since.elapsed() >= MAX_IDLE_AGE && proof.root != self.credentials.secrets.roots().own
+        self.credentials.plaintext.refuses(proof.version)
+            || proof.since.elapsed() >= MAX_IDLE_AGE && proof.root != self.credentials.secrets.roots().own
     }
 
     fn take(&self) -> Option<Connection> {

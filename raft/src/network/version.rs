@@ -4,12 +4,12 @@
 //! for the life of the connection. If there is none, the connection closes and both nodes report it. A rolling upgrade
 //! therefore works as long as consecutive releases have overlapping ranges.
 //!
-//! In builds with debug assertions, the environment variable `SPEAK_PEER_VERSIONS=3-4` emulates a node with that range.
+//! In builds with debug assertions, the environment variable `SPEAK_PEER_VERSIONS=4-5` emulates a node with that range.
 
 use std::fmt;
 
 /// The versions that this binary supports.
-const SUPPORTED: Versions = Versions { oldest: 2, newest: 2 };
+const SUPPORTED: Versions = Versions { oldest: 2, newest: 3 };
 
 /// A connection's negotiated protocol version.
 pub(crate) type Version = u16;

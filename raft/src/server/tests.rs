@@ -253,7 +253,7 @@ async fn an_unauthenticated_listener_receives_only_the_hello() {
         let mut hello = vec![0; HELLO_BYTES];
         stream.read_exact(&mut hello).await.unwrap();
         let mut answer = hello.clone();
-        answer.splice(20..20, 2u16.to_le_bytes());
+        answer.splice(20..20, 3u16.to_le_bytes());
         answer.extend_from_slice(&[7; 32]);
         stream.write_all(&answer).await.unwrap();
         stream.read_to_end(&mut hello).await.unwrap();
@@ -334,8 +334,8 @@ async fn a_silent_framed_connection_is_replaced_after_a_timeout() {
 #[tokio::test]
 async fn a_malformed_frame_gets_an_error_and_closes_the_connection() {
     let (address, _) = serve(Vote::default()).await;
-    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
-    handshake::call(&mut stream, &of(2, "c"), 1).await.unwrap();
+    let stream = tls::Port::plain().accept(tokio::net::TcpStream::connect(address).await.unwrap());
+    let (mut stream, _) = handshake::connect(stream, &of(2, "c"), 1).await.unwrap();
     let head = "POST /frames HTTP/1.1\r\nConnection: upgrade\r\nUpgrade: raft-frames\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut said = Vec::new();
@@ -347,7 +347,8 @@ async fn a_malformed_frame_gets_an_error_and_closes_the_connection() {
     stream.write_all(&[0, 0, 0, 0, 7, 0, 0, 0, 99, 0]).await.unwrap();
     stream.write_all(&[0xff; 10]).await.unwrap();
     said.clear();
-    timeout(TEST_TIMEOUT, stream.read_to_end(&mut said)).await.unwrap().unwrap();
+    // The server closes without TLS's close_notify.
+    timeout(TEST_TIMEOUT, stream.read_to_end(&mut said)).await.unwrap().unwrap_err();
     let status = |status: StatusCode| status.as_u16().to_le_bytes();
     assert_eq!((&said[4..8], &said[8..10]), (&[7, 0, 0, 0][..], &status(StatusCode::NOT_FOUND)[..]));
     let last = &said[10 + usize::from(said[0])..];

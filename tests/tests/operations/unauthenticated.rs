@@ -164,7 +164,7 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
     let other = Cluster::prepare_beside_others(&[Embedded], &[]).formed();
     let http = cluster.http(0).to_owned();
     let guesses = start_extra(&mut cluster, "RAFT_PROXY_CLUSTER_SECRET", "a-secret-that-is-another-one");
-    let speaks_newer = start_extra(&mut cluster, "SPEAK_PEER_VERSIONS", "3-4");
+    let speaks_newer = start_extra(&mut cluster, "SPEAK_PEER_VERSIONS", "4-5");
     let waits = start_extra(&mut cluster, "NOTHING", "");
     let raft = |cluster: &Cluster, index: usize| cluster.nodes[index].raft_address();
     let resp = cluster.address(0);
@@ -181,7 +181,7 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
         (raft(&cluster, guesses), "its cluster.secret differs"),
         (
             raft(&cluster, speaks_newer),
-            "it supports versions 3 to 4 of the peer protocol, and this node supports version 2",
+            "it supports versions 4 to 5 of the peer protocol, and this node supports version",
         ),
     ];
     for (address, reason) in &wrong {
@@ -220,7 +220,7 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
             .as_array()
             .unwrap()
             .iter()
-            .any(|member| member["connections"]["protocol"] == json!(2))
+            .any(|member| member["connections"]["protocol"] == json!(3))
     });
 }
 

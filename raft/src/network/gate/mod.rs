@@ -3,7 +3,7 @@
 //! A connection is unauthenticated until its [`handshake`] completes. Such connections have few slots and a short
 //! timeout. A new one is never rejected for lack of a slot: it evicts the oldest one from the address that has the
 //! most, preferring one that has sent nothing. Idle connections therefore displace only each other, and a member, whose
-//! handshake takes two round trips, gets through. Authenticated connections are limited separately per node ID. A wrong
+//! handshake takes three round trips at most, gets through. Authenticated connections are limited separately per node ID. A wrong
 //! proof closes the connection and temporarily increases the delay for its address.
 //!
 //! | Module | Purpose |
@@ -31,6 +31,7 @@ use self::unauthenticated::{Block, PendingHandshakes};
 use super::credentials::{Credentials, Verdict};
 use super::handshake::{self, HandshakeError};
 use super::secret::Key;
+use super::version::Version;
 use crate::host::socket::{PeerListener, Socket};
 use crate::types::NodeId;
 
@@ -52,6 +53,7 @@ struct Passed {
     slot: Slot,
     /// The root key with which the peer authenticated.
     root: Key,
+    version: Version,
 }
 
 /// The outcome of an inbound handshake.
@@ -74,11 +76,13 @@ where
         tokio::select! {
             (stream, address) = listener.accept() => door.admit(stream, address, &mut proving),
             Some(ended) = proving.join_next_with_id() => {
-                if let Some(Passed { stream, caller, slot, root }) = door.ended(ended) {
+                if let Some(Passed { stream, caller, slot, root, version }) = door.ended(ended) {
                     let (served, secrets) = (serve(stream, caller), door.credentials.secrets.clone());
+                    let plaintext = door.credentials.plaintext.clone();
                     serving.spawn(async move {
                         tokio::select! {
                             () = served => {}
+                            () = plaintext.refused(version) => {}
                             () = secrets.given_up(&root) => {
                                 tracing::info!(node = caller.node, "closing a connection authenticated with a previous cluster.secret");
                             }
@@ -140,7 +144,9 @@ async fn prove(
     stream.set_nodelay().map_err(failed)?;
     sleep(delay).await;
     let mut stream = stream.accept(&me.tls);
-    let proven = handshake::answer(&mut stream, &me, || greeted.store(true, Ordering::Relaxed)).await;
+    let transport = stream.transport().await.map_err(failed)?;
+    let proven =
+        handshake::answer(&mut stream, transport, &me, || greeted.store(true, Ordering::Relaxed)).await;
     let proven = proven.map_err(|error| why(&error))?;
     let claim = &proven.claim;
     if stream.node().is_some_and(|node| node != claim.node) {
@@ -153,10 +159,10 @@ async fn prove(
         }
         other => (other, None),
     };
-    proven.welcome(&mut stream, &me, verdict).await.map_err(|error| why(&error))?;
+    let stream = proven.accept(stream, &me, verdict).await.map_err(|error| why(&error))?;
     let caller = Caller { node: claim.node, joins: claim.is_without_cluster() };
     match slot {
-        Some(slot) => Ok(Passed { stream, caller, slot, root: proven.root }),
+        Some(slot) => Ok(Passed { stream, caller, slot, root: proven.root, version: proven.version }),
         None => Err(RefusalReason::Verdict(verdict)),
     }
 }
@@ -164,7 +170,9 @@ async fn prove(
 fn why(error: &HandshakeError) -> RefusalReason {
     match error {
         HandshakeError::NotANode(_) | HandshakeError::Malformed => RefusalReason::NotANode,
-        HandshakeError::NoCommonVersion { theirs, .. } => RefusalReason::Version(*theirs),
+        HandshakeError::NoCommonVersion { theirs, ours } => {
+            RefusalReason::Version { theirs: *theirs, ours: *ours }
+        }
         HandshakeError::Secret => RefusalReason::Secret,
         HandshakeError::Closed { silent: true } | HandshakeError::Connection(_) => RefusalReason::Closed,
         HandshakeError::Closed { silent: false } => RefusalReason::GaveUp,

@@ -26,7 +26,7 @@ pub(super) enum RefusalReason {
     /// The peer does not use the peer protocol.
     NotANode,
     /// There is no common protocol version.
-    Version(Versions),
+    Version { theirs: Versions, ours: Versions },
     /// The peer disconnected during the handshake.
     GaveUp,
     /// The peer's proof of the secret is wrong.
@@ -45,7 +45,7 @@ impl RefusalReason {
             Self::Silent => "silent",
             Self::Crowded => "crowded",
             Self::NotANode => "not-a-node",
-            Self::Version(_) => "version",
+            Self::Version { .. } => "version",
             Self::GaveUp => "gave-up",
             Self::Secret => "secret",
             Self::Certificate => "certificate",
@@ -65,10 +65,9 @@ impl RefusalReason {
             Self::Silent => "it did not authenticate in time".to_owned(),
             Self::Crowded => "too many connections are unauthenticated, and it was the oldest".to_owned(),
             Self::NotANode => "it does not use the peer protocol".to_owned(),
-            Self::Version(theirs) => format!(
-                "it supports {theirs} of the peer protocol, and this node supports {}",
-                Versions::spoken()
-            ),
+            Self::Version { theirs, ours } => {
+                format!("it supports {theirs} of the peer protocol, and this node supports {ours}")
+            }
             Self::GaveUp => "it disconnected during authentication: its cluster.secret may differ".to_owned(),
             Self::Secret => "authentication failed: its cluster.secret differs".to_owned(),
             Self::Certificate => "its certificate is for a different node than it claims to be".to_owned(),

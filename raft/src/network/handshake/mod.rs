@@ -1,4 +1,4 @@
-//! Mutual authentication by the cluster secret, which starts every peer connection.
+//! Mutual authentication by the cluster secret, which starts every peer connection, and the encryption of the rest.
 //!
 //! ```text
 //! caller                                                  listener
@@ -23,13 +23,22 @@
 //! * During secret rotation a node accepts two secrets. The listener's proof selects one, which the caller then uses.
 //! * An attacker cannot downgrade the connection below the newest common version.
 //!
-//! The handshake does not protect later traffic. Without TLS, an on-path attacker can read and modify it.
+//! TLS protects everything after the welcome, exactly once:
+//!
+//! * On plain TCP, both sides derive [their TLS keys](SharedKeys) from the connection key, so a relay cannot take the
+//!   place of either. The ClientHello follows the claim, and the ServerHello follows the welcome, whatever the verdict.
+//!   That takes no further round trip.
+//! * With `[tls_raft]`, the handshake itself runs inside TLS. The connection key then covers that session's channel
+//!   binding, so the proofs fail if the two sides are not the ends of one session.
+//!
+//! The exceptions are simulated connections, and [nodes of the previous release](crate::legacy::PlaintextPeers).
 
 mod error;
 mod frame;
 #[cfg(test)]
 mod tests;
 
+use tls::{Offer, SharedKeys, Stream, Transport};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 pub(crate) use self::error::HandshakeError;
@@ -39,6 +48,7 @@ pub(crate) use self::frame::{HELLO_BYTES, MAGIC};
 use super::credentials::{Claim, Credentials, Verdict};
 use super::secret::{Key, Tag};
 use super::version::Version;
+use crate::legacy;
 use crate::types::NodeId;
 
 const LISTENER: &str = "listener";
@@ -59,59 +69,93 @@ pub(crate) struct AuthenticatedPeer {
 }
 
 /// The keys of one connection.
-struct Keys(Key);
+struct Keys {
+    key: Key,
+    needs_encryption: bool,
+}
 
 impl Keys {
-    fn new(root: &Key, hello: &Hello, challenge: &Challenge) -> Self {
-        Self(root.derive("raft-proxy connection", &[&hello.encode(), &challenge.encode()]))
+    fn new(root: &Key, transport: Option<Transport>, hello: &Hello, challenge: &Challenge) -> Self {
+        let transport = transport.filter(|_| !legacy::is_plaintext(challenge.chosen));
+        let (hello, challenge) = (hello.encode(), challenge.encode());
+        let mut parts = vec![&hello[..], &challenge[..]];
+        if let Some(Transport::Tls(binding)) = &transport {
+            parts.push(binding);
+        }
+        let needs_encryption = matches!(transport, Some(Transport::Plaintext));
+        Self { key: root.derive("raft-proxy connection", &parts), needs_encryption }
     }
 
     fn listener(&self) -> Tag {
-        self.0.tag(LISTENER, &[])
+        self.key.tag(LISTENER, &[])
+    }
+
+    /// The keys for TLS after the welcome, if the connection needs it.
+    fn tls(&self) -> Option<SharedKeys> {
+        self.needs_encryption.then(|| SharedKeys {
+            client: self.key.tag("caller's TLS key", &[]),
+            server: self.key.tag("listener's TLS key", &[]),
+        })
     }
 }
 
-/// Runs the caller's side: verifies the listener's proof, then sends this node's. Returns the authenticated peer even
-/// if its verdict is a rejection.
-pub(crate) async fn call<S>(
-    stream: &mut S,
+/// Runs the caller's side. Returns the encrypted stream and the authenticated peer, even if its verdict is a rejection.
+pub(crate) async fn connect(
+    mut stream: Stream,
     me: &Credentials,
     target: NodeId,
-) -> Result<AuthenticatedPeer, HandshakeError>
+) -> Result<(Stream, AuthenticatedPeer), HandshakeError> {
+    let transport = stream.transport().await?;
+    match call(&mut stream, transport, me, target).await? {
+        (peer, Some(offer)) => Ok((stream.connect_shared(offer).await?, peer)),
+        (peer, None) => Ok((stream, peer)),
+    }
+}
+
+/// The caller's side up to the welcome: verifies the listener's proof, then sends this node's.
+pub(super) async fn call<S>(
+    stream: &mut S,
+    transport: Option<Transport>,
+    me: &Credentials,
+    target: NodeId,
+) -> Result<(AuthenticatedPeer, Option<Offer>), HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let hello = Hello { versions: me.versions, nonce: rand::random() };
+    let hello = Hello { versions: me.offered(), nonce: rand::random() };
     stream.write_all(&hello.encode()).await?;
     stream.flush().await?;
     let challenge = Challenge::read(stream).await?;
     // Compute the version locally instead of trusting the listener's choice.
-    let common = me.versions.common(challenge.versions);
+    let common = hello.versions.common(challenge.versions);
     let Some(version) = common.filter(|version| *version == challenge.chosen) else {
-        return Err(HandshakeError::NoCommonVersion { theirs: challenge.versions, ours: me.versions });
+        return Err(HandshakeError::NoCommonVersion { theirs: challenge.versions, ours: hello.versions });
     };
     let proof = frame::read_tag(stream).await?;
     // The listener's proof determines which secret is used.
     let roots = me.secrets.roots();
-    let keys = roots.all().map(|root| (root, Keys::new(root, &hello, &challenge)));
-    let mut proven = keys.filter(|(_, keys)| keys.0.verifies(LISTENER, &[], &proof));
+    let keys = roots.all().map(|root| (root, Keys::new(root, transport, &hello, &challenge)));
+    let mut proven = keys.filter(|(_, keys)| keys.key.verifies(LISTENER, &[], &proof));
     let (root, keys) = proven.next().ok_or(HandshakeError::Secret)?;
     let claim = frame::encode_claim(&me.claim(target));
-    stream.write_all(&[&claim[..], &keys.0.tag(CALLER, &[&claim])].concat()).await?;
+    let (offer, client_hello) = keys.tls().map(|keys| keys.offer()).transpose()?.unzip();
+    let proof = keys.key.tag(CALLER, &[&claim]);
+    stream.write_all(&[&claim[..], &proof, &client_hello.unwrap_or_default()].concat()).await?;
     stream.flush().await?;
     let (welcome, bytes) = Welcome::read(stream).await?;
     let proof = frame::read_tag(stream).await?;
-    if !keys.0.verifies(WELCOME, &[&claim, &bytes], &proof) {
+    if !keys.key.verifies(WELCOME, &[&claim, &bytes], &proof) {
         return Err(HandshakeError::Secret);
     }
     let Welcome { verdict, node, cluster } = welcome;
-    Ok(AuthenticatedPeer { verdict, node, cluster, version, root: root.clone() })
+    Ok((AuthenticatedPeer { verdict, node, cluster, version, root: root.clone() }, offer))
 }
 
 /// The listener's state after it has verified the caller's proof.
 pub(crate) struct AuthenticatedCaller {
     /// The root key that authenticated the connection.
     pub(crate) root: Key,
+    pub(crate) version: Version,
     keys: Keys,
     encoded: Vec<u8>,
     pub(crate) claim: Claim,
@@ -121,6 +165,7 @@ pub(crate) struct AuthenticatedCaller {
 /// has arrived.
 pub(crate) async fn answer<S>(
     stream: &mut S,
+    transport: Option<Transport>,
     me: &Credentials,
     greeted: impl FnOnce(),
 ) -> Result<AuthenticatedCaller, HandshakeError>
@@ -129,30 +174,44 @@ where
 {
     let hello = Hello::read(stream).await?;
     greeted();
-    let Some(version) = me.versions.common(hello.versions) else {
-        let challenge = Challenge { versions: me.versions, chosen: 0, nonce: [0; 32] };
+    let versions = me.offered();
+    let Some(version) = versions.common(hello.versions) else {
+        let challenge = Challenge { versions, chosen: 0, nonce: [0; 32] };
         stream.write_all(&challenge.encode()).await?;
         stream.flush().await?;
         // Shut down gracefully, or the peer's kernel may discard the challenge before it is read.
         stream.shutdown().await?;
-        return Err(HandshakeError::NoCommonVersion { theirs: hello.versions, ours: me.versions });
+        return Err(HandshakeError::NoCommonVersion { theirs: hello.versions, ours: versions });
     };
-    let challenge = Challenge { versions: me.versions, chosen: version, nonce: rand::random() };
+    let challenge = Challenge { versions, chosen: version, nonce: rand::random() };
     let root = me.secrets.roots().own.clone();
-    let keys = Keys::new(&root, &hello, &challenge);
+    let keys = Keys::new(&root, transport, &hello, &challenge);
     stream.write_all(&[&challenge.encode()[..], &keys.listener()].concat()).await?;
     stream.flush().await?;
     let (claim, encoded) = frame::read_claim(stream).await?;
     let proof = frame::read_tag(stream).await?;
-    if !keys.0.verifies(CALLER, &[&encoded], &proof) {
+    if !keys.key.verifies(CALLER, &[&encoded], &proof) {
         return Err(HandshakeError::Secret);
     }
-    Ok(AuthenticatedCaller { root, keys, encoded, claim })
+    Ok(AuthenticatedCaller { root, version, keys, encoded, claim })
 }
 
 impl AuthenticatedCaller {
-    /// Sends this node's verdict to the authenticated caller.
-    pub(crate) async fn welcome<S>(
+    /// Sends this node's verdict to the authenticated caller, and returns the encrypted stream.
+    pub(crate) async fn accept(
+        &self,
+        mut stream: Stream,
+        me: &Credentials,
+        verdict: Verdict,
+    ) -> Result<Stream, HandshakeError> {
+        self.welcome(&mut stream, me, verdict).await?;
+        match self.keys.tls() {
+            Some(keys) => Ok(stream.accept_shared(&keys).await?),
+            None => Ok(stream),
+        }
+    }
+
+    async fn welcome<S>(
         &self,
         stream: &mut S,
         me: &Credentials,
@@ -162,7 +221,7 @@ impl AuthenticatedCaller {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let welcome = Welcome { verdict, node: me.node, cluster: (*me.cluster).to_owned() }.encode();
-        let proof = self.keys.0.tag(WELCOME, &[&self.encoded, &welcome]);
+        let proof = self.keys.key.tag(WELCOME, &[&self.encoded, &welcome]);
         stream.write_all(&[&welcome[..], &proof].concat()).await?;
         stream.flush().await?;
         Ok(())

@@ -22,7 +22,7 @@ fn speaking(credentials: Credentials, oldest: u16, newest: u16) -> Credentials {
 
 /// Runs the listener's side, including the verdict.
 async fn listen(mut stream: DuplexStream, me: &Credentials) -> Result<(Claim, Verdict), HandshakeError> {
-    let proven = answer(&mut stream, me, || {}).await?;
+    let proven = answer(&mut stream, None, me, || {}).await?;
     let verdict = me.judge(&proven.claim);
     proven.welcome(&mut stream, me, verdict).await?;
     Ok((proven.claim, verdict))
@@ -33,7 +33,7 @@ async fn dial(
     me: &Credentials,
     target: NodeId,
 ) -> Result<AuthenticatedPeer, HandshakeError> {
-    call(&mut stream, me, target).await
+    Ok(call(&mut stream, None, me, target).await?.0)
 }
 
 type Outcome = (Result<AuthenticatedPeer, HandshakeError>, Result<(Claim, Verdict), HandshakeError>);
@@ -96,7 +96,7 @@ fn honest(_: usize, byte: u8) -> Option<u8> {
 async fn two_members_authenticate_each_other() {
     let (met, listened) = meet(&of(2, "c"), 1, &of(1, "c")).await;
     let (met, (claim, verdict)) = (met.unwrap(), listened.unwrap());
-    assert_eq!((met.verdict, met.node, &*met.cluster, met.version), (Verdict::Welcome, 1, "c", 2));
+    assert_eq!((met.verdict, met.node, &*met.cluster, met.version), (Verdict::Welcome, 1, "c", 3));
     assert_eq!((verdict, claim), (Verdict::Welcome, of(2, "c").claim(1)));
 }
 
@@ -127,9 +127,9 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
         near.write_all(&hello.encode()).await.unwrap();
         let challenge = Challenge::read(&mut near).await.unwrap();
         frame::read_tag(&mut near).await.unwrap();
-        let keys = Keys::new(&Key::of_secret("a guess of the tests"), &hello, &challenge);
+        let keys = Keys::new(&Key::of_secret("a guess of the tests"), None, &hello, &challenge);
         let claim = frame::encode_claim(&of(2, "c").claim(1));
-        near.write_all(&[&claim[..], &keys.0.tag(CALLER, &[&claim])].concat()).await.unwrap();
+        near.write_all(&[&claim[..], &keys.key.tag(CALLER, &[&claim])].concat()).await.unwrap();
         // The listener does not even send a verdict.
         let mut rest = Vec::new();
         near.read_to_end(&mut rest).await.unwrap();
@@ -232,11 +232,11 @@ async fn the_newest_common_version_is_chosen_or_both_sides_report_the_mismatch()
 
 #[tokio::test]
 async fn a_version_downgrade_is_detected() {
-    let (caller, listener) = (speaking(of(2, "c"), 1, 2), speaking(of(1, "c"), 1, 2));
-    // The relay lowers the caller's newest version to 1, or the listener's newest and chosen versions.
+    let (caller, listener) = (of(2, "c"), of(1, "c"));
+    // The relay lowers the caller's newest version to the one without encryption, or the listener's newest and chosen versions.
     let newest = MAGIC.len() + 2;
-    let in_hello = |at: usize, byte: u8| Some(if at == newest { 1 } else { byte });
-    let in_challenge = |at: usize, byte: u8| Some(if at == newest || at == newest + 2 { 1 } else { byte });
+    let in_hello = |at: usize, byte: u8| Some(if at == newest { 2 } else { byte });
+    let in_challenge = |at: usize, byte: u8| Some(if at == newest || at == newest + 2 { 2 } else { byte });
     for (forth, back) in [
         (&in_hello as Meddle<'_>, &honest as Meddle<'_>),
         (&honest, &in_challenge),
@@ -244,6 +244,34 @@ async fn a_version_downgrade_is_detected() {
     ] {
         let ((met, _), _) = meet_through((&caller, 1), &listener, forth, back).await;
         assert!(met.is_err(), "{met:?}");
+    }
+}
+
+/// Whether each side goes on to encrypt a connection that reaches it by this transport. `None` if the handshake fails.
+async fn encrypts(caller: &Credentials, [near, far]: [Transport; 2]) -> Option<[bool; 2]> {
+    let ((mut calling, mut listening), me) = (duplex(4096), &of(1, "c"));
+    let called = async move { call(&mut calling, Some(near), caller, 1).await.ok() };
+    let answered = async move {
+        let proven = answer(&mut listening, Some(far), me, || {}).await.ok()?;
+        proven.welcome(&mut listening, me, Verdict::Welcome).await.ok().map(|()| proven)
+    };
+    let (called, answered) = tokio::join!(called, answered);
+    assert_eq!(called.is_some(), answered.is_some());
+    Some([called?.1.is_some(), answered?.keys.tls().is_some()])
+}
+
+#[tokio::test]
+async fn a_connection_is_encrypted_once_and_only_between_its_two_nodes() {
+    use Transport::{Plaintext, Tls};
+    let (new, old) = (of(2, "c"), speaking(of(2, "c"), 2, 2));
+    assert_eq!(encrypts(&new, [Plaintext; 2]).await, Some([true; 2]));
+    assert_eq!(encrypts(&new, [Tls([1; 32]); 2]).await, Some([false; 2]));
+    for relayed in [[Tls([1; 32]), Tls([2; 32])], [Plaintext, Tls([1; 32])], [Tls([1; 32]), Plaintext]] {
+        assert_eq!(encrypts(&new, relayed).await, None, "{relayed:?}");
+    }
+    // The previous release neither encrypts nor binds its proofs to a session.
+    for transports in [[Plaintext; 2], [Plaintext, Tls([1; 32])]] {
+        assert_eq!(encrypts(&old, transports).await, Some([false; 2]));
     }
 }
 

@@ -53,6 +53,7 @@ impl Member {
         let credentials =
             Credentials { ledger: Arc::clone(&ledger), ..Credentials::of(&live, id, &cluster_id)? };
         let peers = Peers::new(credentials.clone(), how.places());
+        let plaintext = credentials.plaintext.clone();
         let elections = Elections::configured(&config.raft);
         let server = Server::new(credentials, MAX_BODY_BYTES, Arc::clone(&elections));
         let voiding = Voiding::new(id, live.clone(), peers.clone(), ledger);
@@ -62,6 +63,7 @@ impl Member {
         let serving = spawn(Arc::clone(&server).run(listener));
 
         let mut opened = Opened::open(config, (id, &cluster_id, &how), Arc::clone(&adapter), &peers).await?;
+        let finalizing = spawn(plaintext.end_at_finalization(opened.state_machine.progress()));
         let monitor = voiding.attach(&opened.state_machine, &opened.log).await?;
         adapter.listeners().hash_effects(config.raft.compare_effects);
         backups.attach(&mut opened.log, opened.state_machine.backup_source());
@@ -117,7 +119,7 @@ impl Member {
         member.spawn_checks();
         let own = MemberIdentity { node: id, directory: Some(member.replica.log.data().0) };
         member.replica.adapter.join(Arc::new(Access { own, replica: Arc::downgrade(&member.replica) }));
-        member.tasks().extend([spawn(rebuilder.run()), agreeing]);
+        member.tasks().extend([spawn(rebuilder.run()), agreeing, finalizing]);
         if config.cluster.size > 0 {
             member.tasks().push(spawn(removal::watch(Arc::clone(&member.replica))));
         }

@@ -2,5 +2,6 @@
 
 mod clients;
 mod hostile;
+mod members;
 mod moving;
 mod users;
