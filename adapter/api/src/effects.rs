@@ -85,9 +85,11 @@ pub struct Effects {
     open: OpenCommand,
     state: State,
     limit: usize,
-    /// The lengths of `bytes` and `field_commands`, and the state, at the savepoint.
-    marked: (usize, usize, State),
 }
+
+/// The lengths of `bytes` and `field_commands`, and the state, at a savepoint.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EffectsMark(usize, usize, State);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
@@ -122,7 +124,6 @@ impl Effects {
             open: OpenCommand::default(),
             state: State::default(),
             limit,
-            marked: (0, 0, State::default()),
         }
     }
 
@@ -226,9 +227,9 @@ impl Effects {
         }
     }
 
-    pub(crate) fn mark(&mut self) {
+    pub(crate) fn mark(&mut self) -> EffectsMark {
         self.close();
-        self.marked = (self.bytes.len(), self.field_commands.len(), self.state);
+        EffectsMark(self.bytes.len(), self.field_commands.len(), self.state)
     }
 
     /// Notes that a command writes to a type that not every replica supports.
@@ -237,8 +238,7 @@ impl Effects {
     }
 
     /// Rolls back to the savepoint set by `mark`.
-    pub(crate) fn undo(&mut self) {
-        let (bytes, field_commands, state) = self.marked;
+    pub(crate) fn undo(&mut self, EffectsMark(bytes, field_commands, state): EffectsMark) {
         self.open = OpenCommand::default();
         self.bytes.truncate(bytes);
         self.field_commands.truncate(field_commands);

@@ -10,6 +10,17 @@ pub const WORK_EXCEEDED: &str = "ERR command needs more work than limits.command
 /// The error of a command that needs too much disk space.
 pub const DISK_EXCEEDED: &str = "OOM command needs more disk space than is available; it changed nothing";
 
+/// An edit of up to this many elements of a list is charged for shifting at most [`MAX_SHIFT_BYTES`] of the others. A
+/// storage that would move more must write the list anew, so that it can spill it.
+pub const FEW_EDITS: usize = 16;
+/// The sum of [`shift_bytes`] that such an edit may keep in memory.
+pub const MAX_SHIFT_BYTES: u64 = 16 << 20;
+
+/// What a list element of this length takes while it is shifted.
+pub const fn shift_bytes(len: u64) -> u64 {
+    len + 112
+}
+
 /// Whether a command has exceeded one of its limits.
 pub fn is_exceeded(stop: &Stop) -> bool {
     matches!(stop, Stop::Error(text) if [MEMORY_EXCEEDED, WORK_EXCEEDED, DISK_EXCEEDED].contains(&&**text))
@@ -79,6 +90,10 @@ pub enum Charge<'a> {
     Work(u64),
     /// From now on, the command keeps only one in this many of the elements that it visits.
     KeepOneIn(u64),
+    /// What the command reads from now on is dropped at the next [`Charge::EndTransient`].
+    BeginTransient,
+    /// See [`Charge::BeginTransient`].
+    EndTransient,
     /// The rest of the command copies this key. It pays in advance, because storages copy in different ways.
     Copy(&'a [u8]),
 }

@@ -193,6 +193,10 @@ impl Pair<'_> {
                 // Limits that stop some commands halfway.
                 let limits = Usage::new(self.random.random_range(0..400), self.random.random_range(0..20), 0);
                 commands = commands.in_scope(Scope::new(limits));
+            } else if self.random.random_ratio(1, 3) {
+                // A transaction that is often refused after some of its commands.
+                let limits = Usage::new(self.random.random_range(0..6000), u64::MAX, u64::MAX);
+                commands = commands.in_scope(Scope { is_transaction: true, ..Scope::new(limits) });
             }
             index += 1;
             batches.push(

@@ -1,4 +1,4 @@
-//! Uncommitted changes on top of a view of the map, with one savepoint.
+//! Uncommitted changes on top of a view of the map, with savepoints.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,13 +21,13 @@ pub(crate) struct Overlay {
     pub(crate) changes: Changes,
     /// The size of the writes since the last spill, overwritten ones included.
     pub(crate) written_bytes: usize,
-    /// The writes since the savepoint, if there is one.
-    undo_log: Option<Undo>,
+    /// The writes since each savepoint, outermost first.
+    undo_logs: Vec<Undo>,
 }
 
 impl Overlay {
     pub(crate) fn new(view: Box<dyn MapView>) -> Self {
-        Self { view, changes: Changes::new(), written_bytes: 0, undo_log: None }
+        Self { view, changes: Changes::new(), written_bytes: 0, undo_logs: Vec::new() }
     }
 
     pub(crate) fn get(&self, row: &[u8]) -> Result<Option<Bytes>> {
@@ -41,7 +41,7 @@ impl Overlay {
     /// Writes a row, or deletes it for `None`.
     pub(crate) fn set(&mut self, row: Vec<u8>, value: Option<Bytes>) {
         self.written_bytes += row.len() + value.as_ref().map_or(0, Bytes::len);
-        match &mut self.undo_log {
+        match self.undo_logs.last_mut() {
             Some(log) => _ = log.entry(row.clone()).or_insert(self.changes.insert(row, value)),
             None => drop(self.changes.insert(row, value)),
         }
@@ -116,22 +116,26 @@ impl Overlay {
         }
         map.write(&spilled, first == SYSTEM)?;
         self.view = map.view()?;
-        if let Some(log) = &mut self.undo_log {
+        if let Some(log) = self.undo_logs.last_mut() {
             log.split_off(&start[..]);
         }
         Ok(true)
     }
 
     pub(crate) fn set_savepoint(&mut self) {
-        self.undo_log = Some(Undo::new());
+        self.undo_logs.push(Undo::new());
     }
 
     pub(crate) fn release_savepoint(&mut self) {
-        self.undo_log = None;
+        if let Some((inner, outer)) = self.undo_logs.pop().zip(self.undo_logs.last_mut()) {
+            for (row, before) in inner {
+                outer.entry(row).or_insert(before);
+            }
+        }
     }
 
     pub(crate) fn roll_back(&mut self) {
-        for (row, before) in self.undo_log.take().into_iter().flatten() {
+        for (row, before) in self.undo_logs.pop().into_iter().flatten() {
             match before {
                 Some(value) => self.changes.insert(row, value),
                 None => self.changes.remove(&row),

@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex};
 use adapter_api::batch::Scope;
 use adapter_api::byte_map::{ByteMap, Bytes, Changes, Direction, EntryVisitor, MapView};
 use adapter_api::snapshot::Origin;
-use adapter_api::usage::{DISK_EXCEEDED, Usage};
+use adapter_api::usage::{DISK_EXCEEDED, MAX_SHIFT_BYTES, Usage, shift_bytes};
+use adapter_api::version::CURRENT;
 use adapter_api::{Adapter, Batch, CommandBuffer, OpenContext, OpenError, Position, Reply, Run};
+use adapter_commands::command::refusal;
 use adapter_memory::MemoryAdapter;
 
 use crate::keyspace::SPILL_BYTES;
@@ -208,5 +210,35 @@ async fn spilled_rows_are_invisible_after_a_crash_and_swept_after_a_rollback() {
         let (map, storage) = open(state.clone()).unwrap();
         apply(&storage, "RPUSH new e,DEL new").await;
         assert_eq!((storage.digest().await.unwrap().1, map.live_rows()), (digest, rows));
+    }
+}
+
+#[tokio::test]
+async fn a_long_shift_is_spilled_and_a_refused_transaction_leaves_no_row_of_it() {
+    let most = (MAX_SHIFT_BYTES - shift_bytes(0)) as usize;
+    for (len, is_spilled) in [(most, false), (most + 1, true)] {
+        let (map, storage) = open(Rows::default()).unwrap();
+        apply(&storage, &format!("RPUSH l {} a b c", "e".repeat(len))).await;
+        let (digest, rows) = (storage.digest().await.unwrap().1, map.live_rows());
+        let transaction = async |calls: &[&[&[u8]]]| {
+            let mut commands = CommandBuffer::default();
+            calls.iter().for_each(|call| commands.push_in(Some(0), call));
+            let scope =
+                Scope { is_transaction: true, ..Scope::new(Usage::new(30 << 20, u64::MAX, u64::MAX)) };
+            let batches = vec![Batch::new(1, 0, [&commands.in_scope(scope)]).at_version(CURRENT)];
+            storage.apply(Run { batches, position: Position::default() }).await.unwrap().concat()
+        };
+        let insert: &[&[u8]] = &[b"LINSERT", b"l", b"BEFORE", b"a", b"new"];
+        assert!(refusal(&transaction(&[insert, &[b"LINDEX", b"l", b"0"]]).await).is_some());
+        assert_eq!((storage.digest().await.unwrap().1, map.live_rows()), (digest, rows));
+
+        let large_rows = |rows: Rows| {
+            Vec::from_iter(rows.0.iter().filter(|row| row.1.len() == len).map(|row| row.0.clone()))
+        };
+        let owner = large_rows(map.last())[0][..8].to_vec();
+        let replies = transaction(&[insert, &[b"LRANGE", b"l", b"1", b"-1"]]).await;
+        assert_eq!(replies[1], Reply::bulks(["new", "a", "b", "c"].map(Bytes::from)));
+        assert_eq!(large_rows(map.last()).iter().any(|row| !row.starts_with(&owner)), is_spilled);
+        assert_eq!(map.live_rows(), rows + 1);
     }
 }

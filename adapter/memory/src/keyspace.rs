@@ -32,7 +32,7 @@ pub struct MemoryKeyspace {
     pub(super) cluster_version: Option<u16>,
     /// The databases, each created by its first write.
     pub(super) databases: BTreeMap<u8, Arc<Content>>,
-    pub(super) marked: Option<Savepoint>,
+    pub(super) marked: Vec<Savepoint>,
     /// The events to deliver to listeners.
     pub(super) gathered: EventBuffer,
     selected: AtomicU8,

@@ -120,6 +120,18 @@ impl Savepoint {
         self.databases.get_or_insert_with(|| databases.clone());
     }
 
+    /// Takes over what a savepoint inside this one has saved.
+    pub(super) fn absorb(&mut self, inner: Self) {
+        if self.databases.is_some() {
+            return;
+        }
+        self.parts.extend(inner.parts.into_iter().filter(|(key, ..)| !self.keys.contains_key(key)));
+        for (key, stored) in inner.keys {
+            self.keys.entry(key).or_insert(stored);
+        }
+        self.databases = inner.databases;
+    }
+
     pub(super) fn restore(self, databases: &mut Databases) {
         if let Some(saved) = self.databases {
             *databases = saved;

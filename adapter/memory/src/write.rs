@@ -19,7 +19,7 @@ impl MemoryKeyspace {
 
     /// A database, in order to change this key of it.
     fn content_of(&mut self, database: u8, key: &[u8]) -> &mut Content {
-        if let Some(savepoint) = &mut self.marked {
+        if let Some(savepoint) = self.marked.last_mut() {
             savepoint.save_key(&self.databases, database, key);
         }
         Arc::make_mut(self.databases.entry(database).or_default())
@@ -28,14 +28,14 @@ impl MemoryKeyspace {
     /// Runs a primitive that changes one part of a collection, so that a savepoint need not copy the whole key.
     fn change_part<T>(&mut self, key: &[u8], part: Part<'_>, change: impl FnOnce(&mut Self) -> T) -> T {
         let database = self.selected();
-        if let Some(savepoint) = &mut self.marked
+        if let Some(savepoint) = self.marked.last_mut()
             && let Some(stored) = self.databases.get(&database).and_then(|content| content.get(key))
             && !stored.is_due(self.now_ms)
         {
             savepoint.save_part((database, key.to_vec()), stored, part);
         }
         let result = change(self);
-        if let Some(savepoint) = &mut self.marked {
+        if let Some(savepoint) = self.marked.last_mut() {
             savepoint.is_covered = false;
         }
         result
@@ -43,7 +43,7 @@ impl MemoryKeyspace {
 
     /// All databases, in order to swap or remove them.
     fn databases_mut(&mut self) -> &mut Databases {
-        if let Some(savepoint) = &mut self.marked {
+        if let Some(savepoint) = self.marked.last_mut() {
             savepoint.save_all(&self.databases);
         }
         &mut self.databases
@@ -176,16 +176,19 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn mark(&mut self) {
         self.gathered.mark();
-        self.marked = Some(Savepoint::default());
+        self.marked.push(Savepoint::default());
     }
 
     fn keep(&mut self) {
-        self.marked = None;
+        self.gathered.keep();
+        if let Some((inner, outer)) = self.marked.pop().zip(self.marked.last_mut()) {
+            outer.absorb(inner);
+        }
     }
 
     fn undo(&mut self) {
         self.gathered.undo();
-        if let Some(savepoint) = self.marked.take() {
+        if let Some(savepoint) = self.marked.pop() {
             savepoint.restore(&mut self.databases);
         }
     }

@@ -1,11 +1,11 @@
 //! The embedded engine and the reference storage meter commands alike.
 
 use adapter::batch::{Assembly, Scope};
-use adapter::command::DEFERRED;
+use adapter::command::{DEFERRED, refusal};
 use adapter::embedded::EmbeddedAdapter;
 use adapter::memory::MemoryAdapter;
-use adapter::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, Usage, WORK_EXCEEDED};
-use adapter::version::{CURRENT, WITH_METER};
+use adapter::usage::{DISK_EXCEEDED, FEW_EDITS, MEMORY_EXCEEDED, Usage, WORK_EXCEEDED};
+use adapter::version::{CURRENT, PREVIOUS, WITH_METER};
 use adapter::{Adapter, Batch, CommandBuffer, Position, Reply, Run};
 use tempfile::TempDir;
 
@@ -67,6 +67,14 @@ impl Replicas {
     async fn run(&self, text: &str, limits: Usage) -> Vec<Reply> {
         self.apply(Batch::new(1, 2, [&commands(text, limits, false)])).await
     }
+
+    async fn transact(&self, text: &str, limits: Usage) -> Vec<Reply> {
+        self.apply(Batch::new(1, 2, [&commands(text, limits, true)])).await
+    }
+
+    fn at_version(self, version: u16) -> Self {
+        Self { version, ..self }
+    }
 }
 
 /// A string, a list, a set, a sorted set, a hash and a stream of 2 MB each.
@@ -117,11 +125,19 @@ async fn commands_that_stream_spill_or_overwrite_need_little_memory() {
 
 #[tokio::test]
 async fn only_the_commands_of_a_transaction_share_their_limits() {
-    let all = Replicas::with("SETRANGE v 600000 end").await;
+    let all = Replicas::with("SETRANGE v 600000 end").await.at_version(PREVIOUS);
     let groups = [false, true, true]
         .map(|is_transaction| commands("GETEX v; GET v; APPEND a x", SMALL, is_transaction));
     let failed: Vec<_> = all.apply(Batch::new(1, 2, &groups)).await.iter().map(Reply::is_error).collect();
     assert_eq!(failed, [false, false, false, false, true, false, false, true, false]);
+
+    let all = all.at_version(CURRENT);
+    let replies = all.apply(Batch::new(1, 2, &groups)).await;
+    let refused: Vec<_> = replies.chunks(3).map(|replies| refusal(replies).is_some()).collect();
+    assert_eq!(
+        (refused, all.run("STRLEN a", AMPLE).await),
+        (vec![false, true, true], vec![Reply::Integer(4)])
+    );
 }
 
 #[tokio::test]
@@ -162,7 +178,8 @@ async fn a_speculated_command_is_charged_like_any_other() {
     assert!(assembly.add(0, copies.bytes()));
     all.engine.speculate(assembly.take_whole(CURRENT).unwrap()).await.unwrap().unwrap().await;
     let replies = all.apply(assembly.finish(&Batch::last(1, 2, 2, 1, total)).unwrap()).await;
-    assert_eq!(replies, [Reply::Integer(1), Reply::error(DISK_EXCEEDED)]);
+    assert_eq!(refusal(&replies), Some(&Reply::error(DISK_EXCEEDED)));
+    assert_eq!(all.run("EXISTS a b", AMPLE).await, [Reply::Integer(0)]);
 }
 
 #[tokio::test]
@@ -217,4 +234,168 @@ async fn a_small_change_is_charged_for_the_record_that_it_rewrites() {
     let all = Replicas::with(&each(400, "'f',('v'):rep(7000)")).await;
     assert_eq!(all.run(&each(400, "1,1"), SMALL).await, [Reply::error(MEMORY_EXCEEDED)]);
     assert_eq!(all.run(&each(300, "1,1"), SMALL).await, [Reply::Null]);
+}
+
+/// A command for each number from 1, which replaces `#`.
+fn each(count: usize, call: &str) -> String {
+    (1..=count).map(|number| call.replace('#', &number.to_string()) + ";").collect()
+}
+
+#[tokio::test]
+async fn a_transaction_is_charged_for_the_records_that_common_writes_rewrite() {
+    let long = "v".repeat(7000);
+    let fill = format!("HSET h# f {long}; SADD s# {long}; ZADD z# 1 {long}; SET v# {long}");
+    let mut all = Replicas::with(&each(400, &fill)).await;
+    for call in [
+        "HSET h# a 1",
+        "HMSET h# b 1",
+        "HDEL h# a",
+        "HINCRBY h# b 1",
+        "SADD s# a",
+        "SREM s# a",
+        "ZADD z# 1 a",
+        "ZINCRBY z# 1 a",
+        "ZREM z# a",
+        "EXPIRE h# 999",
+        "PEXPIREAT v# 999999",
+        "EVAL redis.call('HSET',KEYS[1],'c',1) 1 h#",
+    ] {
+        let refused = all.transact(&each(400, call), SMALL).await;
+        assert_eq!(refusal(&refused), Some(&Reply::error(MEMORY_EXCEEDED)), "{call}");
+        all = all.at_version(PREVIOUS);
+        if call.starts_with("HSET") {
+            assert_eq!(all.transact(&each(400, call), SMALL).await, vec![Reply::Integer(1); 400]);
+        }
+        all = all.at_version(CURRENT);
+        let replies = all.transact(&each(400, call), Usage { memory: 3 * MIB, ..SMALL }).await;
+        assert!(refusal(&replies).is_none() && !replies.iter().any(Reply::is_error), "{call}");
+    }
+    assert_eq!(refusal(&all.transact(&each(1000, "HSET h1 a #"), SMALL).await), None);
+}
+
+#[tokio::test]
+async fn a_write_is_charged_for_the_rows_of_a_collection_that_outgrows_its_record() {
+    let fields: String = (0..100).map(|field| format!(" {field} 1")).collect();
+    let all = Replicas::with(&each(330, &format!("HSET #{fields}"))).await;
+    for (len, is_refused) in [(65, true), (64, false)] {
+        let replies = all.transact(&each(330, &format!("HSET # 1 {}", "v".repeat(len))), SMALL).await;
+        assert_eq!(refusal(&replies).is_some(), is_refused);
+    }
+}
+
+#[tokio::test]
+async fn removals_are_charged_for_the_pages_of_a_sorted_set() {
+    let members =
+        |score: &str, step| (0..20_000).step_by(step).map(|it| format!("{score} {it}")).collect::<String>();
+    let all = Replicas::with(&format!("ZADD z{}", members(" 1", 1))).await;
+    let (remove, limits) = (format!("ZREM z{}", members("", 20)), Usage { memory: MIB / 2, ..SMALL });
+    assert_eq!(all.run(&remove, limits).await, [Reply::error(MEMORY_EXCEEDED)]);
+    assert_eq!(all.at_version(PREVIOUS).run(&remove, limits).await, [Reply::Integer(1000)]);
+}
+
+#[tokio::test]
+async fn an_entry_defers_writes_once_it_has_rewritten_many_records() {
+    const KEYS: usize = 3400;
+    let all = Replicas::with(&each(KEYS, &format!("HSET # f {}", "v".repeat(7500)))).await;
+    let deferred = async |all: &Replicas, call: &str, is_transaction| {
+        let clients =
+            (1..=KEYS).map(|key| commands(&call.replace('#', &key.to_string()), AMPLE, is_transaction));
+        let replies = all.apply(Batch::new(1, 2, &Vec::from_iter(clients))).await;
+        replies.iter().filter(|reply| **reply == DEFERRED).count()
+    };
+    for (call, is_transaction) in [("HSET # a 1", false), ("HINCRBY # a 1", false), ("HSET # b 1", true)] {
+        assert!((1..KEYS / 4).contains(&deferred(&all, call, is_transaction).await), "{call}");
+    }
+    assert_eq!(deferred(&all, "HSET 1 a #", false).await, 0);
+    assert_eq!(deferred(&all.at_version(PREVIOUS), "HSET # c 1", false).await, 0);
+}
+
+#[tokio::test]
+async fn a_refused_transaction_changes_nothing_whatever_ran_in_it() {
+    let all = Replicas::with(&large_keys()).await;
+    let (_, before) = all.model.digest().await.unwrap();
+    let changes = "SET new 1; COPY v v2; APPEND v2 x; LPOP l; RPUSH l a; DEL s; RENAME h h2; XADD x 999 f v;
+        EVAL redis.call('ZADD','z',0,'a')redis.call('RPUSH','l','b') 0; EVAL redis.call('INCR','n')error('x') 0;";
+    for last in [
+        "GET v; SET after 1",
+        "SWAPDB 0 1; FLUSHALL; SET a 1; SETRANGE v 2000000 x; GET v",
+        "EVAL pcall(redis.call,'GET','v') 0; SET after 1",
+        "EVAL string.rep('x',1e9) 0",
+        "RAFT.IF none 0 GET v",
+        &each(3000, "SET # 1"),
+    ] {
+        let replies = all.transact(&format!("{changes}{last}"), SMALL).await;
+        assert!(refusal(&replies).is_some_and(Reply::is_error), "{last:.30}");
+        assert_eq!(all.model.digest().await.unwrap().1, before, "{last:.30}");
+    }
+    let replies = all.transact(changes, SMALL).await;
+    assert_eq!((refusal(&replies), replies.iter().filter(|reply| reply.is_error()).count()), (None, 1));
+}
+
+#[tokio::test]
+async fn a_session_stores_the_refusal_of_its_transaction() {
+    let all = Replicas::with("SETRANGE v 2000000 x").await;
+    let [Reply::Bulk(id)] = &all.run("RAFT.SESSION OPEN", AMPLE).await[..] else { panic!("no session") };
+    let once = |sequence| {
+        format!("RAFT.ONCE {} {sequence} raft.exec 0 0 2 INCR n 0 2 GET v 0 2 INCR n", id.escape_ascii())
+    };
+    for limits in [SMALL, AMPLE] {
+        assert_eq!(all.transact(&once(1), limits).await, [Reply::error(MEMORY_EXCEEDED)]);
+    }
+    let all = all.at_version(PREVIOUS);
+    let with_hole = vec![Reply::Integer(1), Reply::error(MEMORY_EXCEEDED), Reply::Integer(2)];
+    assert_eq!(all.transact(&once(2), SMALL).await, [Reply::Array(with_hole)]);
+}
+
+#[tokio::test]
+async fn searches_are_not_charged_for_what_they_discard() {
+    let pending = each(6000, "XADD p # f v") + "XGROUP CREATE p g 0; XREADGROUP GROUP g c STREAMS p >";
+    let mut all =
+        Replicas::with(&(large_keys() + "; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >")).await;
+    all.run(&pending, AMPLE).await;
+    let ids: String = (1..=100).map(|id| format!(" {id}")).collect();
+    for call in [
+        "HSCAN h 0 MATCH none COUNT 999",
+        "HSCAN h 0 COUNT 999 NOVALUES",
+        "HRANDFIELD h 100",
+        "XPENDING p g IDLE 999 - + 9",
+        "XPENDING p g IDLE 999 - + 9 c",
+        "XREADGROUP GROUP g c COUNT 1 CLAIM 0 STREAMS p >",
+        "XAUTOCLAIM x g c 999 0",
+        "XAUTOCLAIM p g c 999 0 COUNT 999",
+        "XAUTOCLAIM x g c 0 0 JUSTID",
+        &format!("XCLAIM x g c 999{ids}"),
+        "ZRANGE z - + BYLEX LIMIT 90 1",
+    ] {
+        for (version, is_refused) in [(PREVIOUS, true), (CURRENT, false)] {
+            all = all.at_version(version);
+            let reply = all.run(call, SMALL).await.remove(0);
+            assert_eq!(
+                (reply == Reply::error(MEMORY_EXCEEDED), reply.is_error()),
+                (is_refused, is_refused),
+                "{call:.50}"
+            );
+        }
+    }
+    for call in ["HSCAN h 0 COUNT 999", "XPENDING p g - + 9999", "XAUTOCLAIM x g c 0 0"] {
+        assert_eq!(all.run(call, SMALL).await, [Reply::error(MEMORY_EXCEEDED)], "{call}");
+    }
+}
+
+#[tokio::test]
+async fn a_few_edits_in_a_long_list_need_bounded_memory() {
+    let push = format!("RPUSH l{}", format!(" {}", "e".repeat(100_000)).repeat(200));
+    let marks = " a b".to_owned() + &" few".repeat(FEW_EDITS) + &" many".repeat(FEW_EDITS + 1);
+    let all = Replicas::with(&format!("{push}; RPUSH l{marks}; {push}")).await.at_version(PREVIOUS);
+    let (limits, refused) = (Usage { memory: 25 * MIB, ..SMALL }, Reply::error(MEMORY_EXCEEDED));
+    assert_eq!(all.run("LREM l 1 a", limits).await[0], refused);
+    let all = all.at_version(CURRENT);
+    for (call, reply) in [
+        ("LREM l 0 many", refused),
+        ("LREM l 1 a", Reply::Integer(1)),
+        ("LREM l 0 few", Reply::count(FEW_EDITS as u64)),
+        ("LINSERT l BEFORE b new", Reply::count(403 + FEW_EDITS as u64)),
+    ] {
+        assert_eq!(all.run(call, limits).await, [reply], "{call}");
+    }
 }

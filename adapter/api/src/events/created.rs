@@ -6,7 +6,6 @@ pub struct CreatedKeys {
     names: Vec<u8>,
     /// The database of each key, and where its name ends.
     ends: Vec<(u8, usize)>,
-    marked: usize,
 }
 
 impl CreatedKeys {
@@ -22,12 +21,12 @@ impl CreatedKeys {
         self.ends.push((database, self.names.len()));
     }
 
-    pub(super) fn mark(&mut self) {
-        self.marked = self.ends.len();
+    pub(super) fn count(&self) -> usize {
+        self.ends.len()
     }
 
-    pub(super) fn undo(&mut self) {
-        self.ends.truncate(self.marked);
+    pub(super) fn truncate(&mut self, count: usize) {
+        self.ends.truncate(count);
         self.names.truncate(self.ends.last().map_or(0, |(_, end)| *end));
     }
 }

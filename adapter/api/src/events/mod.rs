@@ -16,7 +16,7 @@ pub use self::created::CreatedKeys;
 pub use self::listeners::Listeners;
 use crate::activity::ActivityCounts;
 use crate::effect_hash::{BatchHash, CommandHash};
-use crate::effects::{Effects, Encoded, Gap};
+use crate::effects::{Effects, EffectsMark, Encoded, Gap};
 use crate::keyspace::{DatabaseKey, MAX_DATABASES};
 use crate::reserved::RESERVED;
 use crate::usage::Usage;
@@ -157,27 +157,36 @@ pub struct EventBuffer {
     done: LastChange,
     /// The next key created overwrites one that was just removed, so it emits no `new` event.
     replaces: bool,
-    /// The number of events at the savepoint.
-    marked: usize,
+    /// The savepoints, outermost first.
+    savepoints: Vec<Savepoint>,
     /// A change was not recorded, because no listener wanted changes when the run started.
     has_missed: bool,
     reader: Option<Reader>,
-    /// The activity counts so far, and at the savepoint.
+    /// The activity counts so far.
     sum: ActivityCounts,
-    marked_sum: ActivityCounts,
     /// The calls made by scripts of this node's clients.
     calls: Vec<Arc<dyn Report>>,
     /// The changes as commands, while a replica is attached.
     pub effects: Option<Box<Effects>>,
-    /// The hash of the running command's effects, and its value at the savepoint.
+    /// The hash of the running command's effects.
     pub hash: CommandHash,
-    marked_hash: CommandHash,
     /// The hashes of the finished batches, if effects are hashed.
     pub hashes: Option<Vec<BatchHash>>,
     /// The client keys that were created, while a batch runs. Unlike the events, they are collected on every node.
     pub created: Option<CreatedKeys>,
     /// What the finished batches have used.
     pub usage: Usage,
+}
+
+/// What an [`EventBuffer`] held at a savepoint.
+#[derive(Clone, Copy, Debug)]
+struct Savepoint {
+    events: usize,
+    calls: usize,
+    created: usize,
+    sum: ActivityCounts,
+    hash: CommandHash,
+    effects: Option<EffectsMark>,
 }
 
 /// A report that is deferred until the run is committed.
@@ -401,20 +410,31 @@ impl EventBuffer {
 
     /// Sets a savepoint.
     pub fn mark(&mut self) {
-        self.marked = self.events.len();
-        self.marked_sum = self.sum;
-        self.marked_hash = self.hash;
-        self.created.iter_mut().for_each(CreatedKeys::mark);
-        self.effects.iter_mut().for_each(|effects| effects.mark());
+        self.savepoints.push(Savepoint {
+            events: self.events.len(),
+            calls: self.calls.len(),
+            created: self.created.as_ref().map_or(0, CreatedKeys::count),
+            sum: self.sum,
+            hash: self.hash,
+            effects: self.effects.as_mut().map(|effects| effects.mark()),
+        });
     }
 
-    /// Rolls back to the savepoint.
+    /// Releases the innermost savepoint.
+    pub fn keep(&mut self) {
+        self.savepoints.pop();
+    }
+
+    /// Rolls back to the innermost savepoint, and releases it.
     pub fn undo(&mut self) {
-        self.events.truncate(self.marked);
-        self.sum = self.marked_sum;
-        self.hash = self.marked_hash;
-        self.created.iter_mut().for_each(CreatedKeys::undo);
-        self.effects.iter_mut().for_each(|effects| effects.undo());
+        let Some(savepoint) = self.savepoints.pop() else { return };
+        self.events.truncate(savepoint.events);
+        self.calls.truncate(savepoint.calls);
+        (self.sum, self.hash) = (savepoint.sum, savepoint.hash);
+        self.created.iter_mut().for_each(|created| created.truncate(savepoint.created));
+        if let Some((effects, mark)) = self.effects.as_mut().zip(savepoint.effects) {
+            effects.undo(mark);
+        }
         if let Some(reader) = &mut self.reader {
             reader.told.clear();
         }

@@ -528,7 +528,8 @@ pub trait KeyspaceMut: Keyspace {
     /// Begins or ends running the commands of the server that is followed.
     fn set_replay(&mut self, replay: Option<Replay>);
 
-    /// Sets a savepoint, which lasts until [`Self::keep`] or [`Self::undo`]. Savepoints do not nest.
+    /// Sets a savepoint, which lasts until [`Self::keep`] or [`Self::undo`]. Savepoints nest, and those two
+    /// end the innermost one.
     fn mark(&mut self);
     /// Releases the savepoint and keeps the changes made since.
     fn keep(&mut self);

@@ -5,11 +5,11 @@
 
 use adapter_api::Reply;
 use adapter_api::batch::Commands;
-use adapter_api::error::Outcome;
+use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::usage::Usage;
 
-use super::meter::{Budget, disk, writes_only_arguments};
+use super::meter::{Budget, Metering, disk};
 use super::{Handler, ReadBudget, Spec, legacy, scripting};
 
 /// The reply to a deferred command. No command or script can return it.
@@ -29,10 +29,12 @@ pub(super) enum Turn<'b> {
 /// The budgets of an entry's commands.
 #[derive(Default)]
 pub(super) struct EntryBudget {
-    is_metered: bool,
+    version: u16,
     optional: ReadBudget,
     /// It can affect what is written, so it must be independent of the reads that only some nodes run.
     required: ReadBudget,
+    /// The budget of the last command or transaction that had one, once its usage has been added.
+    ended: Option<Budget>,
     used: Usage,
     /// The [total](disk::total) before the entry.
     large_writes: u64,
@@ -45,15 +47,14 @@ pub(super) struct EntryBudget {
 impl EntryBudget {
     /// The budgets of the entry that the keyspace is about to apply.
     pub(super) fn begin(keyspace: &dyn Keyspace, version: u16) -> Outcome<Self> {
-        let is_metered = !legacy::is_unmetered(version);
-        let large_writes = if is_metered { disk::total(keyspace)? } else { 0 };
-        Ok(Self { is_metered, large_writes, disk_limit: u64::MAX, ..Self::default() })
+        let large_writes = if legacy::is_unmetered(version) { 0 } else { disk::total(keyspace)? };
+        Ok(Self { version, large_writes, disk_limit: u64::MAX, ..Self::default() })
     }
 
     /// Decides how the command runs that was just read. `spec` is `None` if the call is invalid.
     pub(super) fn next(&mut self, commands: &Commands<'_>, spec: Option<&Spec>, args: &[&[u8]]) -> Turn<'_> {
         let read = spec.filter(|spec| matches!(spec.handler, Handler::Read(_)));
-        if !self.is_metered {
+        if legacy::is_unmetered(self.version) {
             return if read.is_some() {
                 Turn::Optional(&mut self.optional)
             } else {
@@ -69,13 +70,13 @@ impl EntryBudget {
         }
         if !(is_transaction && commands.continues_scope()) {
             self.end_unit();
-            if is_transaction || !spec.is_some_and(|spec| writes_only_arguments(spec, args)) {
-                self.disk_limit = self.disk_limit.min(limits.disk);
-                let is_full = !self.used.is_within(FULL)
-                    || disk::is_notable(self.used.disk, limits.disk)
-                    || self.has_flushed;
+            let common = spec.filter(|_| !is_transaction);
+            let metering =
+                common.map_or(Metering::Full, |spec| Metering::of_common(spec, args, self.version));
+            if metering != Metering::None {
+                let is_full = self.is_full_for(metering, limits);
                 self.is_deferring |= is_full && scope.is_some_and(|scope| scope.is_deferrable);
-                self.required.metered = Some(Budget::new(limits));
+                self.begin_unit(limits, is_transaction);
             }
         }
         if self.is_deferring {
@@ -89,13 +90,34 @@ impl EntryBudget {
         }
     }
 
+    /// Takes the error with which a command of the running transaction has exceeded a limit.
+    pub(super) fn take_refusal(&mut self) -> Option<Stop> {
+        self.required.take_refusal()
+    }
+
+    /// Whether a command of this kind must wait for another entry.
+    fn is_full_for(&self, metering: Metering, limits: Usage) -> bool {
+        if metering == Metering::Counted {
+            return self.used.memory > FULL.memory;
+        }
+        !self.used.is_within(FULL) || disk::is_notable(self.used.disk, limits.disk) || self.has_flushed
+    }
+
+    fn begin_unit(&mut self, limits: Usage, is_transaction: bool) {
+        self.disk_limit = self.disk_limit.min(limits.disk);
+        let ended = self.ended.take().filter(|_| !legacy::has_free_rewrites(self.version));
+        let budget = ended.map_or_else(|| Budget::new(limits), |ended| ended.next(limits));
+        let is_whole = is_transaction && !legacy::refuses_single_commands(self.version);
+        self.required.metered = Some(if is_whole { budget.for_transaction() } else { budget });
+    }
+
     /// Adds the usage of the last command or transaction.
     #[inline]
     fn end_unit(&mut self) {
         if let Some(budget) = &self.required.metered {
             self.used = self.used.saturating_add(budget.used());
             self.has_flushed |= budget.has_flushed();
-            self.required.metered = None;
+            self.ended = self.required.metered.take();
         }
     }
 

@@ -13,6 +13,7 @@ use adapter_api::keyspace::{KeyspaceMut, Order};
 use super::effects::recorded;
 use super::entry_budget::{DEFERRED, EntryBudget, Turn};
 use super::random::SeededRng;
+use super::transaction::Transaction;
 use super::{Handler, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting};
 
 /// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
@@ -58,7 +59,7 @@ fn run_commands(
     keyspace.set_order(Order::at_version(batch.version()));
     keyspace.set_cluster_version(batch.version());
     missing_keys::begin_batch(keyspace, batch.version());
-    let mut number = 0;
+    let (mut number, mut transaction) = (0, Transaction::default());
     let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
     let tracer = adapter_api::command_trace::current();
     while commands.next_into(&mut args)? {
@@ -69,7 +70,9 @@ fn run_commands(
         let seed = SeededRng::call_seed(batch.seed(), number);
         number += 1;
         let spec = resolve(&args);
+        transaction.advance(keyspace, &commands, replies.len());
         let reply = match budget.next(&commands, spec.as_ref().ok().copied(), &args) {
+            _ if matches!(transaction, Transaction::Refused) => Ok(Reply::Null),
             Turn::Deferred => Ok(DEFERRED),
             Turn::Optional(_) if batch.is_silent() => continue,
             Turn::Optional(room) | Turn::Required(room) => spec.and_then(|spec| {
@@ -86,7 +89,11 @@ fn run_commands(
             _ if batch.is_silent() => {}
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
+        if let Some(error) = budget.take_refusal() {
+            transaction.refuse(keyspace, error, &mut replies);
+        }
     }
+    transaction.end(keyspace);
     if let Some(trace) = &tracer {
         trace(None);
     }

@@ -7,11 +7,11 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
 use adapter_api::usage::{Measured, Usage};
 
-use super::meter::{self, Budget, Limited};
+use super::meter::{Budget, Limited, Metering};
 use super::{Call, Handler, attribution, legacy, nested_call, resolve};
 
 /// A command is long if it has at least this many arguments or source elements.
-const ELEMENTS: u64 = 1 << 16;
+pub(super) const ELEMENTS: u64 = 1 << 16;
 /// The number of string bytes that cost as much as one element.
 const STRING_BYTES: u64 = 256;
 
@@ -99,7 +99,8 @@ pub fn run_within(
     keyspace: &mut dyn KeyspaceMut,
     args: &[&[u8]],
 ) -> Outcome<(Reply, Measured)> {
-    if legacy::is_unmetered(keyspace.cluster_version()) || !meter::applies_to_write(resolve(args)?, args) {
+    let version = keyspace.cluster_version();
+    if legacy::is_unmetered(version) || Metering::of(resolve(args)?, args, version) != Metering::Full {
         return Ok((run(keyspace, args)?, Measured::default()));
     }
     let meter = Budget::new(limits).meter(args);

@@ -56,6 +56,7 @@ mod string;
 pub mod subscribers;
 pub mod syntax;
 pub mod text;
+mod transaction;
 pub mod vector;
 pub mod wall_clock;
 mod wrappers;
@@ -71,13 +72,14 @@ pub use in_batch::{apply_batch, run_batch};
 pub use legacy::version_of;
 pub use spec::{Flags, Group, Handler, Keys, Spec};
 use spec::{ReadFn, WriteFn};
+pub use transaction::refusal;
 
 use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
 use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
-use meter::Budget;
+use meter::{Budget, Metering};
 
 /// The cluster version for a check that runs before a command is proposed.
 const OUTSIDE_LOG: u16 = u16::MAX;
@@ -323,6 +325,17 @@ impl ReadBudget {
         self.metered.as_mut().filter(|_| !scripting::is_reading_run(spec.name))
     }
 
+    /// The budget that a command is charged to. A wrapper leaves that to the command inside it.
+    fn of_command(&mut self, spec: &Spec) -> Option<&mut Budget> {
+        let is_wrapper = matches!(spec.handler, Handler::Nested(_)) && spec.group != Group::Scripting;
+        if is_wrapper { None } else { self.of_read(spec) }
+    }
+
+    /// Takes the error with which a command has made its transaction fail, on every node alike.
+    fn take_refusal(&mut self) -> Option<Stop> {
+        self.metered.as_mut()?.take_refusal()
+    }
+
     /// Charges `bytes` to the budget, or fails.
     fn fill(&mut self, bytes: usize) -> Outcome<()> {
         let left = self.replies.checked_sub(bytes);
@@ -364,7 +377,10 @@ fn run_resolved(
             keyspace.cluster_version(),
         ));
     }
-    let reply = run(keyspace, spec, args, seed, room)?;
+    let admitted = room.of_command(spec).map_or(Ok(()), |budget| budget.admit(args));
+    let reply = admitted.and_then(|()| run(keyspace, spec, args, seed, room));
+    let reply =
+        reply.inspect_err(|stop| room.of_command(spec).into_iter().for_each(|it| it.note_failure(stop)))?;
     if matches!(spec.handler, Handler::Read(_)) && room.of_read(spec).is_none() {
         room.fill(reply.size())?;
     }
@@ -388,9 +404,11 @@ fn run_write(
         return Ok(reply);
     }
     keyspace.gathered().begin_command();
-    let reply = match budget.filter(|_| meter::applies_to_write(spec, call.args)) {
-        Some(budget) => budget.write(keyspace, spec, run, call)?,
-        None => keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?,
+    let reply = match budget.map(|budget| (budget, Metering::of(spec, call.args, keyspace.cluster_version())))
+    {
+        Some((budget, Metering::Full)) => budget.write(keyspace, spec, run, call)?,
+        Some((budget, Metering::Counted)) => budget.count(keyspace, run, call)?,
+        _ => keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?,
     };
     if let Some(event) = spec.event {
         keyspace.notify_of_change(spec.group.class(), event, call.key());

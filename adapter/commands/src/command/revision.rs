@@ -22,7 +22,7 @@ use bytes::Bytes;
 use super::wrappers;
 use super::{
     Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, legacy, missing_keys, resolve,
-    run_in_entry, text,
+    run_in_entry, text, transaction,
 };
 use crate::command::number::format_u64;
 use crate::command::random::SeededRng;
@@ -181,14 +181,32 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
     if !keyspace.keeps_revisions() {
         return Err(NO_REVISIONS);
     }
-    let (conditions, mut rest) = conditions_of_exec(call.args).ok_or(MALFORMED)?;
+    let (conditions, calls) = conditions_of_exec(call.args).ok_or(MALFORMED)?;
     missing_keys::remove_created(keyspace)?;
     if !hold(keyspace, &conditions)? {
         return Ok(Reply::NullArray);
     }
+    // The savepoint is here, so that a `RAFT.ONCE` around this command stores the refusal.
+    keyspace.mark();
+    let outcome = run_calls(keyspace, calls, call.seed, room);
+    if matches!(&outcome, Err(stop) if transaction::is_over_limit(stop)) {
+        keyspace.undo();
+    } else {
+        keyspace.keep();
+    }
+    outcome
+}
+
+/// Runs the calls of a `raft.exec`, up to one that makes it fail as a whole.
+fn run_calls(
+    keyspace: &mut dyn KeyspaceMut,
+    mut rest: &[&[u8]],
+    seed: u64,
+    room: &mut ReadBudget,
+) -> Outcome<Reply> {
     let (mut replies, mut is_pending) = (Vec::new(), false);
     while let Some((database, inner)) = take_call(&mut rest) {
-        let seed = SeededRng::call_seed(call.seed, replies.len() as u32);
+        let seed = SeededRng::call_seed(seed, replies.len() as u32);
         replies.push(match run_in_entry(keyspace, Some(database), inner, seed, room) {
             Ok(reply) => reply,
             Err(Stop::Storage(error)) => return Err(Stop::Storage(error)),
@@ -199,6 +217,9 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
             }
             Err(stop) => Reply::from(stop),
         });
+        if let Some(error) = room.take_refusal() {
+            return Err(if is_pending { Stop::Pending } else { error });
+        }
     }
     if !rest.is_empty() {
         return Err(MALFORMED);

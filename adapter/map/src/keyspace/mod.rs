@@ -33,9 +33,10 @@ pub(crate) struct MapKeyspace<'m> {
     pub(crate) has_garbage: bool,
     /// The map, and the first owner whose rows may be written before the commit, because no reader can find them.
     pub(crate) spill_to: Option<(&'m dyn ByteMap, u64)>,
-    /// Whether the last spill was under a savepoint, and if so, whether any spill under it wrote rows.
-    spilled_under_savepoint: Option<bool>,
-    catalog_at_savepoint: Option<Catalog>,
+    /// The number of savepoints at the last spill.
+    spilled_at_depth: usize,
+    /// For each savepoint, outermost first: the catalog, and whether rows have been spilled since.
+    savepoints: Vec<(Catalog, bool)>,
     replay: ReplayClock,
     revision: u64,
     order: Order,
@@ -57,8 +58,8 @@ impl MapKeyspace<'_> {
             now_ms: 0,
             has_garbage: false,
             spill_to: None,
-            spilled_under_savepoint: None,
-            catalog_at_savepoint: None,
+            spilled_at_depth: 0,
+            savepoints: Vec::new(),
             replay: ReplayClock::default(),
             revision: 0,
             order: Order::Hash,
@@ -194,19 +195,21 @@ impl MapKeyspace<'_> {
             }
         }
         self.rows.set(Table::Keys.hashed(database.id, key), new.map(encode).transpose()?);
-        if self.rows.written_bytes >= SPILL_BYTES {
-            self.spill_rows()?;
-        }
+        self.spill_if_large()?;
         Ok(old)
+    }
+
+    fn spill_if_large(&mut self) -> Result<()> {
+        if self.rows.written_bytes >= SPILL_BYTES { self.spill_rows() } else { Ok(()) }
     }
 
     /// Spills the rows of new owners, except those that a rollback may have to restore.
     fn spill_rows(&mut self) -> Result<()> {
         let Some((map, first)) = self.spill_to else { return Ok(()) };
-        let after_savepoint = self.catalog_at_savepoint.as_ref().map(|catalog| catalog.last_id + 1);
+        let after_savepoint = self.savepoints.last().map(|(catalog, _)| catalog.last_id + 1);
         let has_written = self.rows.spill(map, after_savepoint.unwrap_or(first))?;
-        self.spilled_under_savepoint =
-            after_savepoint.map(|_| has_written || self.spilled_under_savepoint == Some(true));
+        self.savepoints.iter_mut().for_each(|(_, has_spilled)| *has_spilled |= has_written);
+        self.spilled_at_depth = self.savepoints.len();
         Ok(())
     }
 }

@@ -1,8 +1,12 @@
 //! The write primitives.
 
+use std::ops::Range;
+
 use adapter_api::error::Outcome;
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Direction, End, Following, Keyspace, KeyspaceMut, Kind, Order, Replay};
+use adapter_api::usage::{FEW_EDITS, MAX_SHIFT_BYTES, shift_bytes};
+use adapter_api::version::WITH_BOUNDED_SHIFTS;
 use bytes::Bytes;
 
 use super::MapKeyspace;
@@ -13,6 +17,34 @@ impl MapKeyspace<'_> {
         let Some(record) = self.live(from)? else { return Ok(()) };
         self.replace(self.selected(), from, None)?;
         Ok(self.save_in(database, to, record)?)
+    }
+
+    /// Prepares a list for an edit of a few elements that shifts these others. If they are too many to keep in memory, the
+    /// list moves to a new owner, whose rows can be spilled. Returns whether it has.
+    fn make_room(&mut self, list: &mut Record, shifted: Range<u64>) -> Outcome<bool> {
+        let mut bytes = 0;
+        for index in shifted {
+            bytes += shift_bytes(self.rows.get(&list.part(index))?.map_or(0, |element| element.len() as u64));
+            if bytes > MAX_SHIFT_BYTES {
+                break;
+            }
+        }
+        if bytes <= MAX_SHIFT_BYTES || self.cluster_version < WITH_BOUNDED_SHIFTS {
+            return Ok(false);
+        }
+        let mut copy = Record { len: list.len, deadline: list.deadline, ..self.new_record(Kind::List) };
+        for index in 0..list.len {
+            let element = self.rows.get(&list.part(index))?;
+            self.set_part(&mut copy, index, element)?;
+            self.spill_if_large()?;
+        }
+        *list = copy;
+        Ok(true)
+    }
+
+    fn shift(&mut self, list: &mut Record, from: u64, to: u64, may_spill: bool) -> Outcome<()> {
+        self.move_part(list, from, to)?;
+        if may_spill { Ok(self.spill_if_large()?) } else { Ok(()) }
     }
 }
 
@@ -46,20 +78,21 @@ impl KeyspaceMut for MapKeyspace<'_> {
     fn mark(&mut self) {
         self.events.mark();
         self.rows.set_savepoint();
-        self.catalog_at_savepoint = Some(self.catalog.clone());
+        self.savepoints.push((self.catalog.clone(), false));
     }
 
     fn keep(&mut self) {
+        self.events.keep();
         self.rows.release_savepoint();
-        self.catalog_at_savepoint = None;
+        self.savepoints.pop();
     }
 
     fn undo(&mut self) {
         self.events.undo();
         self.rows.roll_back();
-        if let Some(catalog) = self.catalog_at_savepoint.take() {
+        if let Some((catalog, has_spilled)) = self.savepoints.pop() {
             let undone = std::mem::replace(&mut self.catalog, catalog);
-            if self.spilled_under_savepoint == Some(true) {
+            if has_spilled {
                 // Two more owners, because the sweeper would take a single one for a flushed database, and remove the
                 // values that were moved to it.
                 let first = std::mem::replace(&mut self.catalog.last_id, undone.last_id + 2) + 1;
@@ -70,7 +103,7 @@ impl KeyspaceMut for MapKeyspace<'_> {
     }
 
     fn spill(&mut self) -> Outcome<()> {
-        Ok(self.spilled_under_savepoint.map_or(Ok(()), |_| self.spill_rows())?)
+        if self.spilled_at_depth > self.savepoints.len() { Ok(self.spill_rows()?) } else { Ok(()) }
     }
 
     fn remove(&mut self, key: &[u8]) -> Outcome<bool> {
@@ -215,11 +248,14 @@ impl KeyspaceMut for MapKeyspace<'_> {
     fn list_insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
         let mut list = self.typed_or_new(key, Kind::List)?;
         let index = index.min(list.len);
-        if index < list.len - index {
+        let moves_head = index < list.len - index;
+        let shifted = if moves_head { 0..index } else { index..list.len };
+        let is_new = self.make_room(&mut list, shifted.clone())?;
+        if moves_head {
             list.cursor -= 1;
-            (0..index).try_for_each(|to| self.move_part(&mut list, to + 1, to))?;
+            shifted.into_iter().try_for_each(|to| self.shift(&mut list, to + 1, to, is_new))?;
         } else {
-            (index..list.len).rev().try_for_each(|from| self.move_part(&mut list, from, from + 1))?;
+            shifted.rev().try_for_each(|from| self.shift(&mut list, from, from + 1, is_new))?;
         }
         self.set_part(&mut list, index, Some(Bytes::copy_from_slice(element)))?;
         list.len += 1;
@@ -236,13 +272,15 @@ impl KeyspaceMut for MapKeyspace<'_> {
         } else {
             (Direction::Forward, first..list.len)
         };
+        let is_new = indices.len() <= FEW_EDITS && self.make_room(&mut list, affected.clone())?;
         let mut removed = 0;
         for index in direction.iterate(affected) {
             if indices.binary_search(&index).is_ok() {
                 self.take_part(&mut list, index)?;
                 removed += 1;
             } else {
-                self.move_part(&mut list, index, if moves_head { index + removed } else { index - removed })?;
+                let to = if moves_head { index + removed } else { index - removed };
+                self.shift(&mut list, index, to, is_new)?;
             }
         }
         list.cursor += if moves_head { removed } else { 0 };

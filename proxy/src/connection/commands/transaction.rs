@@ -2,7 +2,8 @@
 //!
 //! The storage commands, including reads, form one proposal and are applied atomically. A read-only transaction skips
 //! the log and reads one consistent view at the connection's consistency level. Commands that the proxy handles itself
-//! run afterwards; none of them reads data. As in Redis, an error rolls nothing back. If the outcome of the proposal is
+//! run afterwards; none of them reads data. As in Redis, an error rolls nothing back, except that of an exceeded limit.
+//! If the outcome of the proposal is
 //! unknown, `EXEC` reports that.
 //!
 //! `EXEC` compares the [watched](super::watch) revisions where its commands run: in the log entry, or in the view that it reads.
@@ -13,7 +14,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use adapter::command::attribution::Attribution;
-use adapter::command::{once, revision, scripting};
+use adapter::command::{once, refusal, revision, scripting};
+use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -149,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.caller.shared.stats.wrote(began.elapsed());
             answered
         } else {
-            let answered = self.read_watched(&transaction, &watched.keys).await;
+            let answered = self.read_watched(&transaction, &watched.keys).await.and_then(within_limits);
             self.caller.shared.stats.read(began.elapsed());
             answered
         };
@@ -268,7 +270,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let data = transaction.take_signed(&self.caller.session.user).map_err(unreadable)?;
         if watched.is_empty() && once.is_empty() {
-            return self.store.propose_transaction(&mut self.caller, data).await.map(Some);
+            let replies = self.store.propose_transaction(&mut self.caller, data).await?;
+            return refusal(&replies).cloned().map_or(Ok(Some(replies)), Err);
         }
         let whole = revision::exec(once, watched, &data).map_err(Reply::from)?;
         match self.store.propose_transaction(&mut self.caller, whole).await?.pop() {
@@ -299,6 +302,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let found = revisions_of(replies.split_off(own.min(replies.len())))?;
         Ok(self.is_unchanged(watched, &found).then_some(replies))
     }
+}
+
+/// Refuses a read-only transaction as a whole if one of its commands has exceeded a limit.
+fn within_limits(replies: Option<Vec<Reply>>) -> Result<Option<Vec<Reply>>, Reply> {
+    let errors = [MEMORY_EXCEEDED, WORK_EXCEEDED].map(Reply::error);
+    replies.iter().flatten().find(|reply| errors.contains(reply)).cloned().map_or(Ok(replies), Err)
 }
 
 /// The reply if the queued commands cannot be decoded. No client input can cause that.

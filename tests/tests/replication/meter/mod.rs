@@ -1,8 +1,10 @@
 //! Commands that exceed the limits of the meter.
 
 mod calls;
+mod crowd;
 mod disk;
 mod sweep;
+mod transactions;
 
 use std::io::Write;
 use std::time::Duration;

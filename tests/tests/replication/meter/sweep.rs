@@ -1,16 +1,21 @@
 //! Gives every command extreme arguments, on a cluster of all storages. Each node must survive within a cap on its memory
 //! and time, and all must decide alike.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use adapter::command::{self, Flags, Group, Handler, Spec};
 use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tests::cluster::Cluster;
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
 use tests::raw::{Client, encode};
-use tests::seed;
+use tests::{process, seed};
 
 use super::calls::{self, KEYS, STYLES};
 use super::{connect, peak_mib};
@@ -27,6 +32,44 @@ const MAX_MIB: u64 = 480;
 /// The database that holds the originals of the keys.
 const ORIGINALS: &str = "9";
 
+/// The clients that send one amplifying call together.
+const CLIENTS: usize = 12;
+
+/// Starts a node on the embedded engine, one on Kiwi, and a third.
+pub(super) fn start(third: Engine) -> Cluster {
+    Cluster::start_shipped(&[Engine::Embedded, engine::kiwis().pop().unwrap(), third], &SETTINGS)
+}
+
+/// Runs `work`, and meanwhile kills any node whose resident memory exceeds the cap, as a cgroup would.
+pub(super) fn under_cap(cluster: &Cluster, work: impl FnOnce()) {
+    let pids = Vec::from_iter((0..cluster.nodes.len()).map(|index| cluster.pid(index)));
+    thread::scope(|scope| {
+        let (_running, ended) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while ended.recv_timeout(Duration::from_millis(10)) == Err(RecvTimeoutError::Timeout) {
+                let is_over = |pid: &&u32| process::memory(**pid, "VmRSS") > Some(MAX_MIB << 20);
+                if let Some(pid) = pids.iter().find(is_over) {
+                    kill(Pid::from_raw(*pid as i32), Signal::SIGKILL).unwrap();
+                    panic!("process {pid} of {pids:?} has exceeded {MAX_MIB} MiB");
+                }
+            }
+        });
+        work();
+    });
+    println!("peak: {} MiB", peak_mib(cluster));
+}
+
+/// Runs `work` concurrently for numbered clients, which are spread over the nodes.
+pub(super) fn at_once(cluster: &Cluster, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
+    let clients = Vec::from_iter((0..clients).map(|number| connect(cluster, number % cluster.nodes.len())));
+    thread::scope(|scope| {
+        for (number, mut client) in clients.into_iter().enumerate() {
+            let work = &work;
+            scope.spawn(move || work(number, &mut client));
+        }
+    });
+}
+
 /// Whether a call only computes its reply. Others reconfigure the node or the connection, or contact other servers.
 fn may_run(spec: &Spec, parent: Option<&Spec>) -> bool {
     !matches!(spec.handler, Handler::Front)
@@ -42,27 +85,38 @@ fn is_stopped(reply: &Frame) -> bool {
     }
 }
 
-struct Sweep {
-    cluster: Cluster,
+struct Sweep<'c> {
+    cluster: &'c Cluster,
     client: Client,
-    /// The commands that the meter has stopped.
-    stopped: BTreeSet<String>,
+    /// The commands that the meter has stopped, each with the last such pipeline and its number of replies.
+    stopped: BTreeMap<String, (Vec<u8>, usize)>,
 }
 
-impl Sweep {
+impl Sweep<'_> {
     /// Runs a pipeline. The client's read timeout caps its time.
     fn run(&mut self, name: &str, pipeline: &[Vec<&str>]) {
-        for call in pipeline {
-            let args: Vec<_> = call.iter().map(|word| word.as_bytes()).collect();
-            self.client.stream.write_all(&encode(&args)).unwrap();
-        }
+        let request = |call: &Vec<&str>| encode(&Vec::from_iter(call.iter().map(|word| word.as_bytes())));
+        let requests = Vec::from_iter(pipeline.iter().flat_map(request));
+        self.client.stream.write_all(&requests).unwrap();
         for _ in pipeline {
             if is_stopped(&self.client.receive()) {
-                self.stopped.insert(name.to_owned());
+                self.stopped.insert(name.to_owned(), (requests.clone(), pipeline.len()));
             }
         }
-        let peak = peak_mib(&self.cluster);
+        let peak = peak_mib(self.cluster);
         assert!(peak < MAX_MIB, "{peak} MiB after {:.200}", pipeline.concat().join(" "));
+    }
+
+    /// Repeats each pipeline that the meter has stopped, from many clients at once.
+    fn crowd(&mut self) {
+        for (name, (requests, replies)) in std::mem::take(&mut self.stopped) {
+            println!("{name} from {CLIENTS} clients");
+            at_once(self.cluster, CLIENTS, |_, client| {
+                client.stream.write_all(&requests).unwrap();
+                (0..replies).for_each(|_| drop(client.receive()));
+            });
+            KEYS.iter().for_each(|key| self.restore(key));
+        }
     }
 
     fn restore(&mut self, key: &str) {
@@ -102,9 +156,13 @@ impl Sweep {
 #[test]
 #[ignore = "make test-all: slow"]
 fn every_command_is_bounded_alone_in_a_transaction_and_in_a_script() {
-    let engines = [Engine::Embedded, engine::kiwis().pop().unwrap(), Engine::Redb];
-    let (cluster, mut rng) = (Cluster::start_shipped(&engines, &SETTINGS), seed::rng());
-    let mut sweep = Sweep { client: connect(&cluster, 0), cluster, stopped: BTreeSet::new() };
+    let cluster = start(Engine::Redb);
+    under_cap(&cluster, || sweep(&cluster));
+}
+
+fn sweep(cluster: &Cluster) {
+    let mut rng = seed::rng();
+    let mut sweep = Sweep { client: connect(cluster, 0), cluster, stopped: BTreeMap::new() };
     KEYS.iter().for_each(|key| sweep.restore(key));
     for parent in command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL)) {
         let subcommands = parent.subcommands.iter().map(|spec| (spec, Some(parent)));
@@ -120,9 +178,9 @@ fn every_command_is_bounded_alone_in_a_transaction_and_in_a_script() {
     for script in calls::SCRIPTS {
         sweep.run("eval", &["EVAL", "EVAL_RO"].map(|name| vec![name, script, "0"]));
     }
-    println!("stopped: {:?}", sweep.stopped);
     for name in ["mget", "hmget", "sunionstore", "bf.madd"] {
-        assert!(sweep.stopped.contains(name), "the calls of {name} do not amplify");
+        assert!(sweep.stopped.contains_key(name), "the calls of {name} do not amplify");
     }
-    sweep.cluster.assert_equal_when_settled();
+    sweep.crowd();
+    cluster.assert_equal_when_settled();
 }

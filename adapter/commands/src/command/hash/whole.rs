@@ -33,7 +33,11 @@ pub(super) fn hkeys(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 
 /// `HVALS key`
 pub(super) fn hvals(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    all(keyspace, call, |_, value| Reply::bulk(value)).map(Reply::Array)
+    let value = |field: &[u8], value: &[u8]| {
+        meter::discard(keyspace, field.len());
+        Reply::bulk(value)
+    };
+    all(keyspace, call, value).map(Reply::Array)
 }
 
 /// Maps every field and value through `make`. A missing key yields an empty vector.
@@ -54,12 +58,16 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
     let mut offer = |point, field: &[u8], value: &[u8]| {
-        pager.offer(keyspace, point, field, |items| {
+        let mut is_kept = false;
+        let flow = pager.offer(keyspace, point, field, |items| {
             items.push(Reply::bulk(field));
-            if !args.names_only {
-                items.push(Reply::bulk(value));
-            }
-        })
+            is_kept = !args.names_only;
+            items.extend(is_kept.then(|| Reply::bulk(value)));
+        });
+        if !is_kept {
+            meter::discard(keyspace, value.len());
+        }
+        flow
     };
     if scan::is_whole(keyspace, call.key(), from)? {
         keyspace.hash_visit_all(call.key(), &mut |field, value, _| offer(from, field, value))?;
@@ -73,8 +81,12 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 pub(super) fn hrandfield(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let key = call.key();
     let chance = &mut SeededRng::new(call.seed);
-    let visit: &mut random::Visit<'_> =
-        &mut |from, each| keyspace.hash_visit(key, from, &mut |point, field, _| each(point, field));
+    let visit: &mut random::Visit<'_> = &mut |from, each| {
+        keyspace.hash_visit(key, from, &mut |point, field, value| {
+            meter::discard(keyspace, value.len());
+            each(point, field)
+        })
+    };
     let Some((count, with_values)) = parse_count(call.from(2))? else {
         let field = match meta_of(keyspace, key, Kind::Hash)? {
             Some(_) => random::pick_one(chance, visit)?,

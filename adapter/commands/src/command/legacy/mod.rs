@@ -58,6 +58,27 @@ pub(super) fn is_unmetered(version: u16) -> bool {
     version < version::WITH_METER
 }
 
+/// Common writes are not charged for the records that they rewrite, and removals not for the leaves of a sorted set. Each
+/// command or script of an entry changes its first collections for free.
+pub(super) fn has_free_rewrites(version: u16) -> bool {
+    version < version::WITH_CHARGED_REWRITES
+}
+
+/// In a transaction, only the command that exceeds a limit fails.
+pub(super) fn refuses_single_commands(version: u16) -> bool {
+    version < version::WITH_WHOLE_REFUSALS
+}
+
+/// Scans of hashes and of pending entries are charged memory for what they discard.
+pub(super) fn holds_discarded(version: u16) -> bool {
+    version < version::WITH_FREE_DISCARDS
+}
+
+/// An edit in a list is charged for shifting all elements up to the nearer end.
+pub(super) fn shifts_in_full(version: u16) -> bool {
+    version < version::WITH_BOUNDED_SHIFTS
+}
+
 /// `RAFT.ONCE` stores an `OOM` or `LOADING` error like any other reply.
 pub(super) fn stores_rejections(version: u16) -> bool {
     version < version::WITH_RETRYABLE_REJECTIONS

@@ -5,14 +5,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::usage::{Measured, Usage, WORK_EXCEEDED};
+use adapter_api::usage::{MEMORY_EXCEEDED, Measured, Usage, WORK_EXCEEDED};
 
 use super::counters::Written;
+use super::writes::PAGE;
 use super::{Limited, Meter};
-use crate::command::{Call, Flags, Group, ReadFn, Spec, WriteFn, arg, long};
+use crate::command::{Call, Flags, Group, ReadFn, Spec, WriteFn, arg, legacy, long, transaction};
 
 /// Each element costs work in proportion to its key's length, so a command with a longer key is always metered.
 const MAX_UNMETERED_KEY: usize = 1024;
+/// Each member of a sorted set may rewrite a page, so a command with more arguments is always metered.
+const MAX_COUNTED_ARGS: usize = 64;
+/// The memory of an argument in a transaction beyond its bytes: its share of a row, a reply and their bookkeeping.
+const ARGUMENT: u64 = 160;
+/// A short argument is in the entry, in a row and in its commit. A long one can be spilled.
+const ARGUMENT_COPIES: u64 = 3;
+const UNLIMITED: Usage = Usage::new(u64::MAX, u64::MAX, u64::MAX);
 
 static READ_MEMORY: AtomicU64 = AtomicU64::new(Usage::IMPLIED_LIMITS.memory);
 static READ_WORK: AtomicU64 = AtomicU64::new(Usage::IMPLIED_LIMITS.work);
@@ -23,18 +31,40 @@ pub fn limit_reads(memory: u64, work: u64) {
     READ_WORK.store(work, Ordering::Relaxed);
 }
 
-/// Whether a call's cost is bounded by its arguments, so that it needs neither a meter nor a savepoint.
-pub(in crate::command) fn writes_only_arguments(spec: &Spec, args: &[&[u8]]) -> bool {
-    match spec.name {
-        "set" => args[3..]
-            .iter()
-            .all(|word| !["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|reads| arg::is(word, reads))),
-        "hset" | "hmset" | "hdel" | "sadd" | "srem" | "zadd" | "zrem" | "lpush" | "rpush" => {
-            args[1].len() <= MAX_UNMETERED_KEY
+/// How much of the meter a write needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::command) enum Metering {
+    /// Its cost is bounded by its arguments, or it bounds itself.
+    None,
+    /// It also rewrites one record or a few pages. That counts for its entry or transaction, but needs no savepoint.
+    Counted,
+    /// It runs within a budget.
+    Full,
+}
+
+impl Metering {
+    pub(in crate::command) fn of(spec: &Spec, args: &[&[u8]], version: u16) -> Self {
+        if is_metered(spec) { Self::of_common(spec, args, version) } else { Self::None }
+    }
+
+    /// Like [`Self::of`], but [`Self::Full`] for all other than the common writes.
+    pub(in crate::command) fn of_common(spec: &Spec, args: &[&[u8]], version: u16) -> Self {
+        let reads =
+            |word: &&[u8]| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|it| arg::is(word, it));
+        let rewrites = |metering| if legacy::has_free_rewrites(version) { Self::None } else { metering };
+        match spec.name {
+            "set" if !args[3..].iter().any(reads) => Self::None,
+            "setex" | "psetex" | "setnx" | "mset" | "del" | "unlink" | "incr" | "decr" | "incrby"
+            | "decrby" => Self::None,
+            "zincrby" | "expire" | "pexpire" | "expireat" | "pexpireat" => rewrites(Self::Counted),
+            _ if args.get(1).is_none_or(|key| key.len() > MAX_UNMETERED_KEY) => Self::Full,
+            "lpush" | "rpush" => Self::None,
+            "zadd" | "zrem" if args.len() > MAX_COUNTED_ARGS => rewrites(Self::Full),
+            // A speculative run must be charged like a real one, and the record is small beside these arguments.
+            "hset" | "hmset" | "hdel" | "sadd" | "srem" if args.len() as u64 >= long::ELEMENTS => Self::None,
+            "hset" | "hmset" | "hdel" | "sadd" | "srem" | "zadd" | "zrem" => rewrites(Self::Counted),
+            _ => Self::Full,
         }
-        "setex" | "psetex" | "setnx" | "mset" | "del" | "unlink" | "incr" | "decr" | "incrby" | "decrby"
-        | "zincrby" | "expire" | "pexpire" | "expireat" | "pexpireat" => true,
-        _ => false,
     }
 }
 
@@ -43,11 +73,6 @@ pub(in crate::command) fn writes_only_arguments(spec: &Spec, args: &[&[u8]]) -> 
 fn is_metered(spec: &Spec) -> bool {
     spec.group != Group::Scripting
         && (!spec.flags.has(Flags::INTERNAL) || spec.name == crate::command::generic::OWN)
-}
-
-/// Whether a write runs within a budget.
-pub(in crate::command) fn applies_to_write(spec: &Spec, args: &[&[u8]]) -> bool {
-    is_metered(spec) && !writes_only_arguments(spec, args)
 }
 
 /// What a command may use beyond the limits, so that it can always store its own arguments.
@@ -62,11 +87,33 @@ pub(in crate::command) struct Budget {
     limits: Usage,
     used: Usage,
     written: Written,
+    /// Exceeding a limit rolls back all of its commands.
+    is_transaction: bool,
+    /// The error with which a transaction has exceeded one.
+    refusal: Option<Stop>,
 }
 
 impl Budget {
     pub(in crate::command) fn new(limits: Usage) -> Self {
-        Self { limits, used: Usage::default(), written: Written::default() }
+        Self {
+            limits,
+            used: Usage::default(),
+            written: Written::default(),
+            is_transaction: false,
+            refusal: None,
+        }
+    }
+
+    /// Makes this the budget of a transaction that is refused as a whole.
+    pub(in crate::command) fn for_transaction(self) -> Self {
+        Self { is_transaction: true, ..self }
+    }
+
+    /// Turns this into the budget of the entry's next command. What the entry has rewritten takes its memory only once.
+    pub(in crate::command) fn next(self, limits: Usage) -> Self {
+        let mut written = self.written;
+        written.has_flushed = false;
+        Self { written, ..Self::new(limits) }
     }
 
     /// The budget of a read outside the log.
@@ -75,7 +122,7 @@ impl Budget {
     }
 
     pub(in crate::command) fn unlimited() -> Self {
-        Self::new(Usage::new(u64::MAX, u64::MAX, u64::MAX))
+        Self::new(UNLIMITED)
     }
 
     pub(in crate::command) fn used(&self) -> Usage {
@@ -88,9 +135,38 @@ impl Budget {
 
     /// A meter for the next command or script. It is charged again for the rows that earlier ones have written.
     pub(in crate::command) fn meter(&self, args: &[&[u8]]) -> Meter {
-        let mut written = Written::default();
-        written.has_flushed = self.written.has_flushed;
-        Meter::new(self.limits.saturating_sub(self.used), allowance(args), written)
+        self.meter_within(self.limits.saturating_sub(self.used), args)
+    }
+
+    fn meter_within(&self, left: Usage, args: &[&[u8]]) -> Meter {
+        let mut meter = Meter::new(left, allowance(args), self.written.without_rows());
+        meter.is_in_transaction = self.is_transaction;
+        meter
+    }
+
+    /// Charges the arguments of a transaction's command. Unlike those of one command, their number has no other bound.
+    pub(in crate::command) fn admit(&mut self, args: &[&[u8]]) -> Outcome<()> {
+        if self.is_transaction {
+            let short = args.iter().map(|arg| arg.len() as u64).filter(|len| *len <= PAGE);
+            self.used.memory += ARGUMENT * args.len() as u64 + ARGUMENT_COPIES * short.sum::<u64>();
+        }
+        self.check_transaction()
+    }
+
+    /// Notes the error of a command, which may make its transaction fail.
+    pub(in crate::command) fn note_failure(&mut self, stop: &Stop) {
+        if self.is_transaction && transaction::is_over_limit(stop) {
+            self.refusal = Some(stop.clone());
+        }
+    }
+
+    pub(in crate::command) fn take_refusal(&mut self) -> Option<Stop> {
+        self.refusal.take()
+    }
+
+    fn check_transaction(&self) -> Outcome<()> {
+        let is_over = self.is_transaction && self.used.memory > self.limits.memory;
+        if is_over { Err(Stop::text(MEMORY_EXCEEDED)) } else { Ok(()) }
     }
 
     /// Adds what a meter has counted. Of a command that was rolled back, only the work counts.
@@ -143,6 +219,24 @@ impl Budget {
         reply
     }
 
+    /// Runs a write that is only [counted](Metering::Counted).
+    pub(in crate::command) fn count(
+        &mut self,
+        keyspace: &mut dyn KeyspaceMut,
+        run: WriteFn,
+        call: &Call<'_>,
+    ) -> Outcome<Reply> {
+        if self.written.has_few_collections() {
+            self.written.collections += 1;
+            return run(keyspace, call);
+        }
+        let mut meter = self.meter_within(UNLIMITED, call.args);
+        std::mem::swap(meter.written.get_mut(), &mut self.written);
+        let reply = run(&mut Limited::new(keyspace, &meter), call);
+        self.settle(meter, true);
+        reply.and_then(|reply| self.check_transaction().map(|()| reply))
+    }
+
     /// Runs a write, and rolls it back if it exceeds a limit.
     pub(in crate::command) fn write(
         &mut self,
@@ -163,6 +257,9 @@ impl Budget {
             std::mem::swap(meter.written.get_mut(), &mut self.written);
         } else if let Some(reply) = self.adopt(keyspace, call.args, &meter)? {
             return Ok(reply);
+        } else {
+            meter.written.get_mut().earlier_collections = 0;
+            meter.is_in_transaction = false;
         }
         let database = keyspace.selected();
         keyspace.mark();
@@ -199,15 +296,19 @@ impl Budget {
 
 #[cfg(test)]
 mod tests {
+    use adapter_api::version::{CURRENT, PREVIOUS};
+
     use super::*;
     use crate::command::resolve;
 
+    fn metering(line: &str, version: u16) -> Metering {
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        Metering::of(resolve(&args).unwrap(), &args, version)
+    }
+
     #[test]
     fn a_call_that_reads_values_or_has_a_long_key_is_metered() {
-        let is_exempt = |line: &str| {
-            let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-            writes_only_arguments(resolve(&args).unwrap(), &args)
-        };
+        let is_exempt = |line: &str| metering(line, CURRENT) != Metering::Full;
         assert_eq!(
             ["SET get get EX 1", "SET k v get", "SET k v IFEQ w"].map(is_exempt),
             [true, false, false]
@@ -215,5 +316,32 @@ mod tests {
         for len in MAX_UNMETERED_KEY..=MAX_UNMETERED_KEY + 1 {
             assert_eq!(is_exempt(&format!("SADD {} m", "k".repeat(len))), len == MAX_UNMETERED_KEY);
         }
+    }
+
+    #[test]
+    fn a_change_of_a_collection_is_counted_by_its_number_of_arguments() {
+        for (name, count, expected) in [
+            ("ZREM", MAX_COUNTED_ARGS, Metering::Counted),
+            ("ZREM", MAX_COUNTED_ARGS + 1, Metering::Full),
+            ("SREM", long::ELEMENTS as usize - 1, Metering::Counted),
+            ("SREM", long::ELEMENTS as usize, Metering::None),
+        ] {
+            let line = name.to_owned() + &" m".repeat(count - 1);
+            assert_eq!(
+                [PREVIOUS, CURRENT].map(|version| metering(&line, version)),
+                [Metering::None, expected]
+            );
+        }
+    }
+
+    #[test]
+    fn a_transaction_is_charged_for_the_bytes_of_short_arguments() {
+        let (short, long) = (vec![0; PAGE as usize], vec![0; PAGE as usize + 1]);
+        let cost = 2 * ARGUMENT + ARGUMENT_COPIES * PAGE;
+        for (limit, fits) in [(cost, true), (cost - 1, false)] {
+            let mut budget = Budget::new(Usage::new(limit, 0, 0)).for_transaction();
+            assert_eq!(budget.admit(&[&short, &long]).is_ok(), fits);
+        }
+        assert!(Budget::new(Usage::default()).admit(&[&short]).is_ok());
     }
 }

@@ -12,6 +12,9 @@ const MIN_TRACKED_ROW: u64 = 256;
 /// So are the first rows, up to this size in total, so that short commands need no table.
 const UNTRACKED_BYTES: u64 = 256 << 10;
 
+/// Measuring a collection takes time, so the first ones of an entry are free.
+pub(super) const UNMEASURED_KEYS: u64 = 256;
+
 /// A script's commands may take one step for this many instructions of its limit. The default limits of scripts and of
 /// commands then allow the same work.
 const INSTRUCTIONS_PER_STEP: u64 = 4;
@@ -28,12 +31,14 @@ fn memory_of(reply: &Reply) -> u64 {
     }
 }
 
-/// What earlier writes of a script or transaction mean for the price of later ones.
+/// What earlier writes of an entry mean for the price of later ones.
 #[derive(Debug, Default)]
 pub(super) struct Written {
     total: u64,
     /// The calls that have changed an existing hash, set or sorted set.
     pub(super) collections: u64,
+    /// Those of them in the entry that `collections` leaves out.
+    pub(super) earlier_collections: u64,
     /// The size that each large row has been charged for, by the hash of its name.
     rows: BTreeMap<u64, u64>,
     /// A database was flushed, after which a storage may be unable to spill.
@@ -41,6 +46,17 @@ pub(super) struct Written {
 }
 
 impl Written {
+    /// The state for a run that may be repeated or abandoned. It is charged again for the rows of earlier ones.
+    pub(super) fn without_rows(&self) -> Self {
+        let earlier_collections = self.earlier_collections + self.collections;
+        Self { earlier_collections, has_flushed: self.has_flushed, ..Self::default() }
+    }
+
+    /// Whether the entry has changed so few collections that their records are free.
+    pub(super) fn has_few_collections(&self) -> bool {
+        self.earlier_collections + self.collections <= UNMEASURED_KEYS
+    }
+
     /// The part of a row's size that has not been charged yet. A row that is overwritten takes its memory only once.
     pub(super) fn growth(&mut self, row: impl FnOnce() -> u64, size: u64) -> u64 {
         self.total += size;
@@ -70,6 +86,8 @@ pub(in crate::command) struct Meter {
     pub(super) allowance: Usage,
     /// The work that a script's own limit allows; `None` for a command.
     script_work: Option<u64>,
+    /// The command is one of a transaction.
+    pub(super) is_in_transaction: bool,
     /// Memory that stays in use until the commit.
     kept: Cell<u64>,
     /// Memory that is freed when the running call ends.

@@ -27,9 +27,11 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::Keyspace;
 use adapter_api::usage::Charge;
 pub use budget::limit_reads;
-pub(super) use budget::{Budget, applies_to_write, writes_only_arguments};
+pub(super) use budget::{Budget, Metering};
 pub(super) use counters::Meter;
 pub(super) use reads::Limited;
+
+use super::legacy;
 
 /// The memory of a value beyond its bytes: its allocation, and its slots in a collection and in a reply.
 pub(super) const VALUE_OVERHEAD: u64 = 96;
@@ -50,6 +52,30 @@ pub(super) fn hold(keyspace: &dyn Keyspace, len: usize) {
 /// Declares that a value of this length was dropped.
 pub(super) fn release(keyspace: &(impl Keyspace + ?Sized), len: usize) {
     let _ = keyspace.charge(Charge::Release(VALUE_OVERHEAD + len as u64));
+}
+
+/// Like [`release`], for a value that older entries stay charged for.
+pub(super) fn discard(keyspace: &dyn Keyspace, len: usize) {
+    if !legacy::holds_discarded(keyspace.cluster_version()) {
+        release(keyspace, len);
+    }
+}
+
+/// Runs reads of a bounded size, such as one page of a search, whose result the command drops before it reads the next.
+pub(super) fn transient<T>(keyspace: &dyn Keyspace, read: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+    if legacy::holds_discarded(keyspace.cluster_version()) {
+        return read();
+    }
+    keyspace.charge(Charge::BeginTransient)?;
+    let found = read()?;
+    keyspace.charge(Charge::EndTransient).map(|()| found)
+}
+
+/// Declares that the command keeps this many bytes after a [`transient`] read.
+pub(super) fn hold_result(keyspace: &dyn Keyspace, len: usize) {
+    if !legacy::holds_discarded(keyspace.cluster_version()) {
+        hold(keyspace, len);
+    }
 }
 
 /// Returns `is_kept`, and releases the value if it is false. For the predicate of a filter.

@@ -26,6 +26,8 @@ pub(in crate::command) struct Limited<'m, K> {
     pub(super) inner: K,
     pub(super) meter: &'m Meter,
     keeps_one_in: Cell<u64>,
+    /// The memory that was left before a transient read.
+    left_before: Cell<u64>,
     /// The rest of the call has been paid for.
     pub(super) is_prepaid: Cell<bool>,
     /// The key that was written last.
@@ -34,7 +36,14 @@ pub(in crate::command) struct Limited<'m, K> {
 
 impl<'m, K: Deref<Target: Keyspace>> Limited<'m, K> {
     pub(in crate::command) fn new(inner: K, meter: &'m Meter) -> Self {
-        Self { inner, meter, keeps_one_in: Cell::new(1), is_prepaid: Cell::new(false), target: None }
+        Self {
+            inner,
+            meter,
+            keeps_one_in: Cell::new(1),
+            left_before: Cell::new(0),
+            is_prepaid: Cell::new(false),
+            target: None,
+        }
     }
 
     #[inline]
@@ -158,6 +167,10 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
             Charge::Release(bytes) => self.meter.release(bytes),
             Charge::Work(bytes) => self.meter.work(bytes / STEP_BYTES)?,
             Charge::KeepOneIn(count) => self.keeps_one_in.set(count.max(1)),
+            Charge::BeginTransient => self.left_before.set(self.meter.left().memory),
+            Charge::EndTransient => {
+                self.meter.release(self.left_before.get().saturating_sub(self.meter.left().memory));
+            }
             Charge::Copy(key) => self.prepay_copy(key)?,
         }
         Ok(())

@@ -9,14 +9,17 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::{Class, EventBuffer};
 use adapter_api::keyspace::forward::forward;
+use adapter_api::keyspace::order::{HASH_LISTPACK_ENTRIES, LISTPACK_VALUE};
 use adapter_api::keyspace::{
     Direction, End, Flow, Following, Keyspace, KeyspaceMut, Kind, Meta, Order, Replay,
 };
-use adapter_api::usage::Measured;
+use adapter_api::usage::{FEW_EDITS, MAX_SHIFT_BYTES, Measured};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::counters::UNMEASURED_KEYS;
 use super::{Limited, STEP_BYTES};
+use crate::command::legacy;
 
 /// The steps of a write.
 const WRITE: u64 = 8;
@@ -27,13 +30,15 @@ const ROW_OVERHEAD: u64 = 160;
 /// The disk space of a row beyond its bytes.
 const STORED_OVERHEAD: u64 = 16;
 /// Strings and small collections are rewritten in pages of this size.
-const PAGE: u64 = 8 << 10;
+pub(super) const PAGE: u64 = 8 << 10;
 /// A new collection is spilled from this much memory on.
 const SPILLED_FROM: u64 = 256 << 10;
 /// A hash, set or sorted set of up to this many elements and a page is rewritten as a whole. So is one that keeps an order.
 const MAX_PACKED: u64 = 128;
-/// Measuring such a collection takes time, so the first ones of a script or transaction are free.
-const UNMEASURED_KEYS: u64 = 256;
+/// The bytes that an element of such a collection takes beyond its own.
+const PACKED_OVERHEAD: u64 = 4;
+/// The memory that a bounded shift in a list is charged.
+const MAX_SHIFT: u64 = MAX_SHIFT_BYTES + MAX_SHIFT_BYTES / 2;
 /// The size of a leaf of a larger sorted set, and the members that share one.
 const LEAF: (u64, u64) = (1024, 32);
 
@@ -79,22 +84,71 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         if !matches!(meta.kind, Kind::Hash | Kind::Set | Kind::SortedSet) {
             return Ok(if meta.kind == Kind::String && meta.len <= PAGE { meta.len } else { 0 });
         }
+        let is_legacy = legacy::has_free_rewrites(self.inner.cluster_version());
         let mut written = self.meter.written.borrow_mut();
         written.collections += 1;
-        if written.collections <= UNMEASURED_KEYS || written.charged(id) > 0 {
-            Ok(0)
-        } else if meta.kind != Kind::SortedSet && self.inner.order(key)? != Order::Hash {
-            self.inner.content_bytes(key, meta, u64::MAX)
+        let is_free =
+            if is_legacy { written.collections <= UNMEASURED_KEYS } else { written.has_few_collections() };
+        if is_free || written.charged(id) > 0 {
+            return Ok(0);
+        }
+        let most = if meta.kind != Kind::SortedSet && self.inner.order(key)? != Order::Hash {
+            meta.len * 2 * LISTPACK_VALUE as u64
         } else if meta.len <= MAX_PACKED {
-            self.inner.content_bytes(key, meta, PAGE)
+            PAGE
         } else {
-            Ok(0)
+            return Ok(0);
+        };
+        if is_legacy {
+            return self.inner.content_bytes(key, meta, most);
+        }
+        // A single command is far from its limit, so an upper bound only fills its entry sooner.
+        let is_exact = self.meter.is_in_transaction || self.meter.is_for_script();
+        let bytes = if is_exact { self.inner.content_bytes(key, meta, most)? } else { most };
+        Ok(bytes + meta.len * PACKED_OVERHEAD)
+    }
+
+    /// Charges an element of a hash, set or sorted set. If it may outgrow the record, each of the others becomes a row.
+    fn put_element(&mut self, key: &[u8], name: &[u8], value: &[u8]) -> Outcome<()> {
+        let bytes = name.len() + value.len();
+        self.put(key, Some(name), bytes)?;
+        let may_be_packed = |target: &Target| (1..=HASH_LISTPACK_ENTRIES).contains(&target.len);
+        let Some(Target { id, .. }) = self.target.filter(may_be_packed) else { return Ok(()) };
+        if self.is_prepaid.get()
+            || self.meter.written.borrow().has_few_collections()
+            || legacy::has_free_rewrites(self.inner.cluster_version())
+        {
+            return Ok(());
+        }
+        let Some(Meta { kind, len, .. }) = self.inner.meta(key)? else { return Ok(()) };
+        let order = if kind == Kind::SortedSet { Order::Hash } else { self.inner.order(key)? };
+        let outgrows = if order == Order::Hash {
+            let record = self.meter.written.borrow().charged(id);
+            len == MAX_PACKED
+                || len < MAX_PACKED && record < PAGE && record + len * PACKED_OVERHEAD + bytes as u64 > PAGE
+        } else {
+            order.after(kind, len + 1, name, value) == Order::Hash
+        };
+        if outgrows { self.meter.keep(self.growth(|| id ^ 3, len * ROW_OVERHEAD)) } else { Ok(()) }
+    }
+
+    /// Charges a member of a sorted set, which is stored twice.
+    fn put_scored(&mut self, key: &[u8], member: &[u8]) -> Outcome<()> {
+        self.put_element(key, member, member)?;
+        self.change_leaf(member)
+    }
+
+    fn remove_scored(&mut self, key: &[u8], member: &[u8]) -> Outcome<()> {
+        self.change(key, None, member.len())?;
+        if legacy::has_free_rewrites(self.inner.cluster_version()) {
+            Ok(())
+        } else {
+            self.change_leaf(member)
         }
     }
 
-    /// Charges a member of a sorted set, and one of the leaves that the set had before the command.
-    fn put_scored(&mut self, key: &[u8], member: &[u8]) -> Outcome<()> {
-        self.put(key, Some(member), 2 * member.len())?;
+    /// Charges one of the leaves that a sorted set had before the command.
+    fn change_leaf(&self, member: &[u8]) -> Outcome<()> {
         let Some(Target { id, len, .. }) = self.target.filter(|target| target.len > MAX_PACKED) else {
             return Ok(());
         };
@@ -153,8 +207,8 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         self.replace(b"")
     }
 
-    /// Charges the elements that move when the `changed` indices of a list are opened or closed.
-    fn shift(&mut self, key: &[u8], changed: Range<u64>) -> Outcome<()> {
+    /// Charges the elements that move when `count` of the `changed` indices of a list are opened or closed.
+    fn shift(&mut self, key: &[u8], changed: Range<u64>, count: usize) -> Outcome<()> {
         self.touch(key)?;
         let len = self.inner.meta(key)?.map_or(0, |meta| meta.len);
         let moved =
@@ -166,10 +220,14 @@ impl<K: Deref<Target: Keyspace>> Limited<'_, K> {
         // Repeated shifts towards one end rewrite the same rows.
         let side = self.id(key) ^ (1 + u64::from(moved.start == 0));
         let paid = self.meter.written.borrow().charged(side);
+        let is_bounded = count <= FEW_EDITS
+            && !self.meter.written.borrow().has_flushed
+            && !legacy::shifts_in_full(self.inner.cluster_version());
+        let most = if is_bounded { paid + MAX_SHIFT } else { u64::MAX };
         self.inner.list_visit(key, moved.start, Direction::Forward, &mut |index, element| {
-            memory += row(element.len() as u64);
+            memory = (memory + row(element.len() as u64)).min(most);
             let fits = self.work(COPIED, element.len()).is_ok() && memory.saturating_sub(paid) <= left;
-            if fits && index + 1 < moved.end { Flow::Continue(()) } else { Flow::Break(()) }
+            if fits && memory < most && index + 1 < moved.end { Flow::Continue(()) } else { Flow::Break(()) }
         })?;
         self.meter.keep(self.growth(|| side, memory))
     }
@@ -230,17 +288,17 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         fn swap(one: u8, other: u8) -> (): relocate(b"", b"");
         fn clear_database() -> (): flush();
         fn clear() -> (): flush();
-        fn hash_put(key: &[u8], field: &[u8], value: &[u8]) -> bool: put(key, Some(field), field.len() + value.len());
-        fn hash_write(key: &[u8], field: &[u8], value: &[u8]) -> bool: put(key, Some(field), field.len() + value.len());
+        fn hash_put(key: &[u8], field: &[u8], value: &[u8]) -> bool: put_element(key, field, value);
+        fn hash_write(key: &[u8], field: &[u8], value: &[u8]) -> bool: put_element(key, field, value);
         fn hash_remove(key: &[u8], field: &[u8]) -> bool: change(key, None, field.len());
-        fn set_put(key: &[u8], member: &[u8]) -> bool: put(key, Some(member), member.len());
+        fn set_put(key: &[u8], member: &[u8]) -> bool: put_element(key, member, b"");
         fn set_remove(key: &[u8], member: &[u8]) -> bool: change(key, None, member.len());
         fn zset_put(key: &[u8], member: &[u8], score: f64) -> Option<f64>: put_scored(key, member);
-        fn zset_remove(key: &[u8], member: &[u8]) -> Option<f64>: change(key, None, member.len());
+        fn zset_remove(key: &[u8], member: &[u8]) -> Option<f64>: remove_scored(key, member);
         fn list_push(key: &[u8], end: End, element: &[u8]) -> (): put(key, None, element.len());
         fn list_set(key: &[u8], index: u64, element: &[u8]) -> (): put(key, None, element.len());
         fn list_remove(key: &[u8], indices: &[u64]) -> ():
-            shift(key, indices.first().map_or(0, |first| *first)..indices.last().map_or(0, |last| last + 1));
+            shift(key, indices.first().map_or(0, |first| *first)..indices.last().map_or(0, |last| last + 1), indices.len());
         fn list_trim(key: &[u8], start: u64, end: u64) -> (): touch(key);
         fn stream_save(key: &[u8], len: u64) -> (): touch(key);
         fn records_save(key: &[u8], kind: Kind, len: u64) -> (): touch(key);
@@ -328,7 +386,7 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
     }
 
     fn list_insert(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
-        self.shift(key, index..index)?;
+        self.shift(key, index..index, 1)?;
         self.put(key, None, element.len())?;
         self.inner.list_insert(key, index, element)
     }

@@ -10,7 +10,7 @@ use super::pending::{group_of, page_sizes};
 use super::records::Pending;
 use super::{Id, entries};
 use crate::command::arg::{self, is};
-use crate::command::{Call, text};
+use crate::command::{Call, meter, text};
 
 /// The default `COUNT` of XAUTOCLAIM.
 pub(super) const AUTO_COUNT: u64 = 100;
@@ -49,7 +49,11 @@ impl Claim {
         open.put(keyspace, entry.0, before, now)?;
         let now_ms = keyspace.now_ms();
         open.consumer(keyspace, self.caller)?.active = Some(now_ms);
-        if self.only_ids { Ok(Reply::Bulk(entry.0.text())) } else { entries::reply(keyspace, entry) }
+        if !self.only_ids {
+            return entries::reply(keyspace, entry);
+        }
+        meter::discard(keyspace, entry.1.len());
+        Ok(Reply::Bulk(entry.0.text()))
     }
 }
 
@@ -130,6 +134,8 @@ pub(super) fn xclaim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
         let may_claim = before.map_or(options.force, |before| before.idle(now_ms) >= claim.least_idle);
         if may_claim {
             claimed.push(claim.take(keyspace, &mut open, &(id, record), before)?);
+        } else {
+            meter::discard(keyspace, record.len());
         }
     }
     open.close(keyspace)?;
@@ -204,7 +210,7 @@ impl Search {
         let mut next = Some(start);
         let mut sizes = page_sizes(keyspace, self.left);
         while let Some((from, size)) = next.take().zip(sizes.next()) {
-            let page = group::page(keyspace, key, &open.group, from, size)?;
+            let page = meter::transient(keyspace, || group::page(keyspace, key, &open.group, from, size))?;
             if page.len() as u64 == size {
                 next = page.last().and_then(|(id, _)| id.next());
             }
@@ -236,6 +242,8 @@ impl Search {
         if pending.idle(keyspace.now_ms()) >= self.claim.least_idle {
             self.claimed.push(self.claim.take(keyspace, open, &(id, record), Some(pending))?);
             self.left -= 1;
+        } else {
+            meter::discard(keyspace, record.len());
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use adapter_api::keyspace::Keyspace;
 use super::pending::group_of;
 use super::records::{Group, Pending};
 use super::{Id, entries, group};
-use crate::command::Call;
+use crate::command::{Call, meter};
 
 /// Pending entries per page of the scan.
 pub(super) const PAGE: u64 = 1024;
@@ -28,16 +28,19 @@ pub(super) fn longest(
     let Some(latest) = keyspace.now_ms().checked_sub(least_idle) else { return Ok(Vec::new()) };
     let (mut best, mut next) = (BTreeMap::new(), Some(Id::MIN));
     while let Some(from) = next {
-        let page = group::page(keyspace, key, group, from, PAGE)?;
+        let page = meter::transient(keyspace, || group::page(keyspace, key, group, from, PAGE))?;
         next = page.last().filter(|_| page.len() as u64 == PAGE).and_then(|(id, _)| id.next());
         for (id, pending) in page {
             let is_owned = pending.owner().is_some();
             let rank = (is_owned, if is_owned { pending.delivered } else { pending.consumer }, id);
             let is_full = best.len() as u64 >= count;
             let has_place = !is_full || best.last_key_value().is_some_and(|(last, _)| rank < *last);
-            if has_place && pending.delivered <= latest && entries::find(keyspace, key, id)?.is_some() {
+            let find = || meter::transient(keyspace, || entries::find(keyspace, key, id));
+            if has_place && pending.delivered <= latest && find()?.is_some() {
                 if is_full {
                     best.pop_last();
+                } else {
+                    meter::hold_result(keyspace, 0);
                 }
                 best.insert(rank, (id, pending));
             }

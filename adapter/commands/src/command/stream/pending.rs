@@ -13,10 +13,12 @@ use super::id::{parse, parse_end, parse_start};
 use super::records::{Group, Pending};
 use crate::command::arg::{self, is};
 use crate::command::number::format_u64;
-use crate::command::{Call, legacy, text};
+use crate::command::{Call, legacy, meter, text};
 
 /// Pending entries per page of a scan.
 const PAGE: u64 = 256;
+/// The memory of an entry in the reply.
+const ROW_BYTES: usize = 192;
 
 /// Page sizes for finding `wanted` pending entries: a first page just large enough, then full pages.
 pub(super) fn page_sizes(keyspace: &dyn Keyspace, wanted: u64) -> impl Iterator<Item = u64> + use<> {
@@ -123,10 +125,10 @@ fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &PendingQuery
     let mut next = Some(asked.from);
     let mut sizes = page_sizes(keyspace, asked.count);
     while let Some((from, size)) = next.take().zip(sizes.next()) {
-        let page = match consumer {
-            Some(number) => group::page_of(keyspace, key, group, number, from, size)?,
-            None => group::page(keyspace, key, group, from, size)?,
-        };
+        let page = meter::transient(keyspace, || match consumer {
+            Some(number) => group::page_of(keyspace, key, group, number, from, size),
+            None => group::page(keyspace, key, group, from, size),
+        })?;
         if page.len() as u64 == size {
             next = page.last().and_then(|(id, _)| id.next());
         }
@@ -139,6 +141,7 @@ fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &PendingQuery
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(place) => place.insert(group::owner_of(keyspace, key, group, &pending)?),
                 };
+                meter::hold_result(keyspace, ROW_BYTES);
                 found.push(row(id, &pending, name.clone(), now_ms));
             }
         }

@@ -9,6 +9,7 @@ use super::group::{self, OpenGroup};
 use super::records::{Group, corrupt};
 use super::{Head, Id};
 use crate::command::arg::is;
+use crate::command::meter;
 
 /// Entries per page of a trimming scan.
 pub(super) const PAGE: u64 = 256;
@@ -115,11 +116,12 @@ pub(super) fn trim(
     while let Some(from) = next.filter(|_| removed < most) {
         // A capped stream loses one entry for each XADD, so the first page is no larger than needed.
         let count = if from == Id::MIN { most.min(PAGE) } else { PAGE };
-        let page = entries::ids(keyspace, key, head, &Range { from, to, count, ..Range::ALL })?;
+        let range = Range { from, to, count, ..Range::ALL };
+        let page = meter::transient(keyspace, || entries::ids(keyspace, key, head, &range))?;
         next = page.last().filter(|_| page.len() as u64 == count).and_then(|id| id.next());
         let mut gone = Vec::new();
         for id in page {
-            if removed == most || references.protect(keyspace, id)? {
+            if removed == most || meter::transient(keyspace, || references.protect(keyspace, id))? {
                 has_skipped = true;
                 continue;
             }

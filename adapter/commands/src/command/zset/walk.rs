@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::Scored;
 use super::bounds::{LexBound, LexRange, ScoreRange};
 use crate::command::arg::index_range;
+use crate::command::meter;
 
 /// Up to this many members are skipped by iterating. Larger offsets use the rank index.
 const MAX_LINEAR_SKIP: u64 = 16;
@@ -98,7 +99,10 @@ pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], len: u64, range: &Range
         return Ok(ranks.end - ranks.start);
     }
     let mut count = 0;
-    let take = &mut |_: &[u8], _: f64| count += 1;
+    let take = &mut |member: &[u8], _: f64| {
+        meter::discard(keyspace, member.len());
+        count += 1;
+    };
     match range {
         Range::Rank(..) => {}
         Range::Score(range) => visit_scores(keyspace, key, range, Direction::Forward, Limit::ALL, take)?,
@@ -172,7 +176,10 @@ pub(super) fn collect_ranks(
     let mut members = Vec::with_capacity(wanted.min(1024) as usize);
     keyspace.zset_visit_by_score(key, from, walked, &mut |member, score| {
         match skip.checked_sub(1) {
-            Some(fewer) => skip = fewer,
+            Some(fewer) => {
+                meter::discard(keyspace, member.len());
+                skip = fewer;
+            }
             None => members.push((Bytes::copy_from_slice(member), score)),
         }
         if members.len() as u64 == wanted { Flow::Break(()) } else { Flow::Continue(()) }
@@ -201,7 +208,7 @@ fn visit_scores(
     if range.is_empty() {
         return Ok(());
     }
-    let mut window = Window { limit, take };
+    let mut window = Window { keyspace, limit, take };
     let start = match direction {
         Direction::Forward => range.min,
         Direction::Backward => range.max,
@@ -241,7 +248,7 @@ fn visit_lex(
         Some(member) if alike => ScoreStart::Element(*lowest, member),
         _ => ScoreStart::Edge,
     };
-    let mut window = Window { limit, take };
+    let mut window = Window { keyspace, limit, take };
     let mut inside = false;
     keyspace.zset_visit_by_score(key, start, direction, &mut |member, score| {
         let (entered, left) = match direction {
@@ -249,6 +256,7 @@ fn visit_lex(
             Direction::Backward => (range.is_up_to(member), !range.is_from(member)),
         };
         if !inside && !entered {
+            meter::discard(keyspace, member.len());
             return Flow::Continue(());
         }
         // Matters only if scores differ: after the first match, members skipped by the offset may be outside the range.
@@ -270,6 +278,7 @@ fn edge(keyspace: &dyn Keyspace, key: &[u8], direction: Direction) -> Outcome<Op
 
 /// Applies `LIMIT` to the members of a range.
 struct Window<'t> {
+    keyspace: &'t dyn Keyspace,
     limit: Limit,
     take: &'t mut dyn FnMut(&[u8], f64),
 }
@@ -280,6 +289,7 @@ impl Window<'_> {
             return Flow::Break(());
         }
         if self.limit.skip > 0 {
+            meter::discard(self.keyspace, member.len());
             self.limit.skip -= 1;
             return Flow::Continue(());
         }

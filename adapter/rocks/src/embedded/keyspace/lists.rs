@@ -3,7 +3,8 @@
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, End, Flow, Kind};
-use adapter_api::version::WITH_SPLICED_LISTS;
+use adapter_api::usage::{FEW_EDITS, MAX_SHIFT_BYTES, shift_bytes};
+use adapter_api::version::{WITH_BOUNDED_SHIFTS, WITH_SPLICED_LISTS};
 use bytes::Bytes;
 
 use crate::embedded::db::schema::{Family, Record, meta_key, place_key, place_range, spans_key};
@@ -18,9 +19,7 @@ use crate::embedded::offload::value_ref::NO_VALUE;
 pub(crate) const MAX_SHIFT: u64 = 256;
 /// The most spans that an edit leaves. Their row is then short enough for the row cache.
 pub(crate) const MAX_SPANS: usize = 128;
-/// A command is charged for a shift, so it may not move many bytes of other elements instead.
-pub(crate) const MAX_JOINED_BYTES: u64 = 16 << 20;
-/// The limits of one step of [`Txn::straighten`].
+/// The limits of one step of [`Txn::straighten`], or of moving elements in a copy.
 pub(crate) const STEP_ELEMENTS: u64 = 1024;
 const STEP_BYTES: u64 = 1 << 20;
 
@@ -92,10 +91,11 @@ impl Txn<'_> {
         let shift = if index < list.record.len - index { (index + 1, End::Head) } else { (index, End::Tail) };
         let target = self.layout(&list, &edited, shift)?;
         let moves = edited.without(&[index]).moves_to(&target.without(&[index]));
-        let mut new = self.rearrange(&list, &moves, &target)?;
+        let mut new = self.edit_list(&list, 1, &moves, &target)?;
         new.count_bytes(None, Some(element.len() as u64));
-        let place = target.place(index).ok_or_else(|| damaged("the spans of a list"))?;
-        self.source.put_value(Family::Elements, place_key(list.version, place), element, false)?;
+        let (version, place) =
+            new.version.zip(target.place(index)).ok_or_else(|| damaged("the spans of a list"))?;
+        self.source.put_value(Family::Elements, place_key(version, place), element, false)?;
         self.save(key, Some(list.record), Some(new), NO_VALUE)
     }
 
@@ -109,7 +109,7 @@ impl Txn<'_> {
         let is_near_tail = record.len - lowest <= highest + 1;
         let shift = if is_near_tail { (lowest, End::Tail) } else { (highest + 1 - count, End::Head) };
         let target = self.layout(&list, &edited, shift)?;
-        let new = self.rearrange(&list, &edited.moves_to(&target), &target)?;
+        let new = self.edit_list(&list, indices.len(), &edited.moves_to(&target), &target)?;
         self.save_or_drop(key, record, Record { bytes: record.bytes - record.average_bytes(count), ..new })
     }
 
@@ -141,7 +141,8 @@ impl Txn<'_> {
     fn layout(&self, list: &List<'_>, edited: &Spans, (index, end): (u64, End)) -> Outcome<Spans> {
         let shifted = if end == End::Head { index } else { edited.len() - index };
         let may_splice = self.source.cluster_version >= WITH_SPLICED_LISTS;
-        if may_splice && shifted > MAX_SHIFT && edited.all().len() <= 2 * MAX_SPANS {
+        let is_costly = shifted > MAX_SHIFT || list.record.average_bytes(shifted) > MAX_SHIFT_BYTES / 2;
+        if may_splice && is_costly && edited.all().len() <= 2 * MAX_SPANS {
             let joined = edited.joined(MAX_SPANS);
             let moves = edited.moves_to(&joined);
             let moved: u64 = moves.iter().map(|moved| len(&moved.from)).sum();
@@ -157,14 +158,61 @@ impl Txn<'_> {
         for Move { from, .. } in moves {
             let range = place_range(version, from);
             let flow = self.source.scan(Family::Elements, &range, Direction::Forward, &mut |_, stored| {
-                bytes += self.live_len(stored)?.unwrap_or(0);
-                Ok(if bytes > MAX_JOINED_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
+                bytes += shift_bytes(self.live_len(stored)?.unwrap_or(0));
+                Ok(if bytes > MAX_SHIFT_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
             })?;
             if flow.is_break() {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Rearranges a list for an edit of `count` elements, within the memory that the edit is charged.
+    fn edit_list(
+        &mut self,
+        list: &List<'_>,
+        count: usize,
+        moves: &[Move],
+        target: &Spans,
+    ) -> Outcome<Record> {
+        let is_bounded = self.source.cluster_version >= WITH_BOUNDED_SHIFTS && count <= FEW_EDITS;
+        if is_bounded && !self.source.is_cleared() && !self.are_few_bytes(list.version, moves)? {
+            self.rearrange_copy(list, moves, target)
+        } else {
+            self.rearrange(list, moves, target)
+        }
+    }
+
+    /// Like [`Self::rearrange`], but on a copy under a new version, whose rows can be spilled. The copy replaces the list.
+    fn rearrange_copy(&mut self, list: &List<'_>, moves: &[Move], target: &Spans) -> Outcome<Record> {
+        self.require_all(list.key, &list.record)?;
+        let version = self.source.copy_rows(&list.record, list.version)?;
+        for span in list.spans.vacated_by(target) {
+            self.source.drop_places(Family::Elements, version, span.start, span.end)?;
+        }
+        for Move { from, to } in moves {
+            let mut next = from.start;
+            while next < from.end {
+                let (mut page, mut bytes, rest) = (Vec::new(), 0, std::iter::once(next..from.end));
+                self.scan_elements(list.key, list.version, rest, Direction::Forward, &mut |element| {
+                    page.push(element.to_vec());
+                    bytes += shift_bytes(element.len() as u64);
+                    if bytes < STEP_BYTES { Flow::Continue(()) } else { Flow::Break(()) }
+                })?;
+                if page.is_empty() {
+                    return Err(damaged("the elements of a list"));
+                }
+                for element in page {
+                    let place = place_key(version, to + (next - from.start));
+                    self.source.put_value(Family::Elements, place, &element, false)?;
+                    next += 1;
+                }
+            }
+        }
+        self.source.drop_content(&list.record)?;
+        let record = Record { version: Some(version), ..list.record };
+        self.save_spans(&List { key: list.key, record, version, spans: list.spans.clone() }, target)
     }
 
     /// Moves elements, and deletes those outside the new spans. Returns the record with these spans.

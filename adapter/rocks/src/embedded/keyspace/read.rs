@@ -12,6 +12,7 @@ use adapter_api::keyspace::{
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::embedded::db::entries::Entries;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{ranges_from, split_name};
 use crate::embedded::db::schema::{
@@ -87,17 +88,22 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
 
     /// Reads the lengths of remote values from their pointers.
     fn content_bytes(&self, key: &[u8], meta: &Meta, limit: u64) -> Outcome<u64> {
-        let Some(content) =
-            self.members(&self.name(key)?)?.filter(|_| matches!(meta.kind, Kind::List | Kind::Hash))
+        let is_direct = |record: &Record| record.is_packed || matches!(meta.kind, Kind::List | Kind::Hash);
+        let Some(content) = self.members(&self.name(key)?)?.filter(|content| is_direct(&content.record))
         else {
             return content_bytes_by_walk(self, key, meta, limit);
         };
         let mut total = 0;
         let mut add = |field: &[u8], stored: &[u8]| {
-            total += self.live_len(stored)?.map_or(0, |len| field.len() as u64 + len);
+            let has_values = matches!(meta.kind, Kind::List | Kind::Hash);
+            let value = if has_values { self.live_len(stored)? } else { Some(0) };
+            total += value.map_or(0, |len| field.len() as u64 + len);
             Ok(if total < limit { Flow::Continue(()) } else { Flow::Break(()) })
         };
-        if meta.kind == Kind::Hash {
+        if let Some(body) = &content.packed {
+            let _ =
+                Entries::of(body).walk(Direction::Forward, |_| false, |entry| add(entry.key, entry.value))?;
+        } else if meta.kind == Kind::Hash {
             let _ = self.scan_members(&content, Point(0), &mut |_, field, stored| add(field, stored))?;
         } else {
             for span in Spans::read(&self.source, &content.record, content.version)?.all() {

@@ -1,6 +1,7 @@
 //! Edits in the middle of long lists.
 
 use adapter_api::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut};
+use adapter_api::usage::{MAX_SHIFT_BYTES, shift_bytes};
 use adapter_api::version::WITH_SPLICED_LISTS;
 use adapter_commands::command::random::SeededRng;
 
@@ -8,7 +9,7 @@ use super::{around, commit, new_store, put_list, setup};
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::lists::{MAX_JOINED_BYTES, MAX_SHIFT, MAX_SPANS, STEP_ELEMENTS};
+use crate::embedded::keyspace::lists::{MAX_SHIFT, MAX_SPANS, STEP_ELEMENTS};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::{View, ViewBudget};
@@ -200,5 +201,42 @@ fn large_elements_are_not_moved_to_join_spans() {
         commit(&store, |txn| txn.list_remove(b"k", &[2000]));
         view(&store).list(b"k").unwrap().unwrap().1.all()[1].clone().count()
     };
-    assert_eq!([MAX_JOINED_BYTES, MAX_JOINED_BYTES + 1].map(spans_after), [2, 1]);
+    let most = MAX_SHIFT_BYTES - shift_bytes(0);
+    assert_eq!([most, most + 1].map(spans_after), [2, 1]);
+}
+
+#[test]
+fn an_edit_that_must_shift_many_bytes_rewrites_the_list_on_disk() {
+    let (_dir, store) = new_store();
+    let version = || view(&store).list(b"k").unwrap().unwrap().0;
+    // An insertion shifts the two elements before it. A removal shifts only the large one.
+    for (inserts, others) in [(true, shift_bytes(1)), (false, 0)] {
+        for excess in [0, 1] {
+            let large = vec![7; (MAX_SHIFT_BYTES - shift_bytes(0) - others + excess) as usize];
+            let mut model: Vec<Vec<u8>> = [large].into_iter().chain((1..9).map(|byte| vec![byte])).collect();
+            commit(&store, |txn| {
+                txn.remove(b"k")?;
+                model.iter().try_for_each(|element| txn.list_push(b"k", End::Tail, element))
+            });
+            let edit = |txn: &mut Txn<'_>| {
+                if inserts { txn.list_insert(b"k", 2, b"new") } else { txn.list_remove(b"k", &[1]) }
+            };
+            let before = version();
+            commit(&store, |txn| {
+                txn.mark();
+                edit(txn)?;
+                txn.undo();
+                edit(txn)
+            });
+            if inserts {
+                model.insert(2, b"new".to_vec());
+            } else {
+                model.remove(1);
+            }
+            let found =
+                (0..model.len() as u64).map(|index| view(&store).list_get(b"k", index).unwrap().unwrap());
+            assert!(found.eq(model.iter().map(Vec::as_slice)));
+            assert_eq!((version() != before, rows(&store)), (excess > 0, [model.len(), 0]));
+        }
+    }
 }

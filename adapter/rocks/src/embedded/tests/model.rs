@@ -176,6 +176,15 @@ fn run(keyspace: &mut dyn KeyspaceMut, key: &[u8], op: &Op) -> String {
         Op::Undone(count, fills) => {
             keyspace.mark();
             let said = if *fills { fill(keyspace, key, *count) } else { drain(keyspace, key, *count) };
+            // Savepoints inside it: one is kept, and one undone.
+            keyspace.mark();
+            let kept = fill(keyspace, key, *count / 2);
+            keyspace.keep();
+            keyspace.spill().unwrap();
+            keyspace.mark();
+            let undone = drain(keyspace, key, *count / 3);
+            keyspace.undo();
+            let said = [said, kept, undone, drain(keyspace, key, 2)].concat();
             keyspace.undo();
             said
         }

@@ -1,4 +1,4 @@
-//! Savepoints (marks) within a run, used to roll back a script that exceeded a limit.
+//! Savepoints (marks) within a run, used to roll back a command, script or transaction that exceeded a limit.
 //!
 //! Content under versions allocated after the savepoint is discarded wholesale, from RocksDB too if it was spilled. For
 //! every other key, an undo log keeps the effect that was pending before the change.
@@ -45,10 +45,15 @@ impl Savepoint {
         self.next_version
     }
 
+    /// Whether an effect was written since the savepoint, so that the one before it is in the log.
+    pub(super) fn has_logged(&self, effect: &Effect) -> bool {
+        effect.mark >= self.number
+    }
+
     /// Logs the previous pending effect of a key that is being changed.
     pub(super) fn note(&mut self, family: Family, key: &[u8], before: Option<Effect>) {
         let is_new = family.version_of(key).is_some_and(|version| version >= self.next_version);
-        let is_logged = before.as_ref().is_some_and(|before| before.mark == self.number);
+        let is_logged = before.as_ref().is_some_and(|before| self.has_logged(before));
         if self.removed.is_none() && !is_new && !is_logged {
             self.log.push((family, RowKey::of(key), before));
         }
@@ -65,7 +70,7 @@ impl Overlay<'_> {
     pub(crate) fn mark(&mut self) {
         self.gathered.mark();
         self.marks += 1;
-        self.mark = Some(Box::new(Savepoint {
+        self.savepoints.push(Savepoint {
             number: self.marks,
             next_version: self.state.next_version,
             databases: self.state.databases.clone(),
@@ -80,17 +85,24 @@ impl Overlay<'_> {
             moved: self.moved.len(),
             log: Vec::new(),
             removed: None,
-        }));
+        });
     }
 
-    /// Releases the savepoint and keeps the changes made since.
+    /// Releases the innermost savepoint and keeps the changes made since.
     pub(crate) fn keep(&mut self) {
-        self.mark = None;
+        self.gathered.keep();
+        let Some((inner, outer)) = self.savepoints.pop().zip(self.savepoints.last_mut()) else { return };
+        for (family, key, before) in inner.log {
+            outer.note(family, key.bytes(), before);
+        }
+        if let Some(removed) = inner.removed {
+            outer.note_clear(*removed);
+        }
     }
 
-    /// Rolls back to the savepoint.
+    /// Rolls back to the innermost savepoint.
     pub(crate) fn undo(&mut self) {
-        let Some(mark) = self.mark.take() else { return };
+        let Some(mark) = self.savepoints.pop() else { return };
         self.gathered.undo();
         if let Some(removed) = mark.removed {
             let Removed { pending, ranges, touched, moved } = *removed;

@@ -110,16 +110,16 @@ pub(crate) struct Overlay<'s> {
     /// Nothing of the versions from here on is in the store.
     unspilled_from: u64,
     has_spilled: bool,
-    /// A savepoint has kept effects from the last spill.
-    is_spill_due: bool,
+    /// The number of savepoints at the last spill. The innermost has kept effects from it.
+    spilled_at_depth: usize,
     /// The rows of removed content that were deleted one by one.
     point_deletes: u64,
     /// Approximate size of the effects since the last spill.
     bytes: usize,
     /// Effects are spilled when they take this many bytes.
     pub(crate) spill_bytes: usize,
-    /// The current savepoint, if any.
-    mark: Option<Box<Savepoint>>,
+    /// The savepoints, outermost first. Only the innermost logs changes.
+    savepoints: Vec<Savepoint>,
     /// The sequence number of the latest savepoint.
     marks: u32,
     /// The buffer of the last effect that was replaced. Unlike a new one, it is in the CPU's caches.
@@ -163,11 +163,11 @@ impl<'s> Overlay<'s> {
             new_from: next,
             unspilled_from: next,
             has_spilled: false,
-            is_spill_due: false,
+            spilled_at_depth: 0,
             point_deletes: 0,
             bytes: 0,
             spill_bytes: SPILL_BYTES,
-            mark: None,
+            savepoints: Vec::new(),
             marks: 0,
             spare: Vec::new(),
         }
@@ -236,7 +236,7 @@ impl<'s> Overlay<'s> {
         let Applied { before, bytes } = self.pending[family as usize].apply(key, effect);
         self.bytes =
             (self.bytes + bytes).saturating_sub(before.as_ref().map_or(0, |before| before.size(key)));
-        if let Some(mark) = self.mark.as_mut().filter(|_| before.is_some() || bytes > 0) {
+        if let Some(mark) = self.savepoints.last_mut().filter(|_| before.is_some() || bytes > 0) {
             mark.note(family, key, before);
         } else if let Some(Effect { value: Some(RowValue::Long(buffer)), .. }) = before {
             self.spare = buffer;
@@ -260,7 +260,7 @@ impl<'s> Overlay<'s> {
         change: impl FnOnce(&mut Vec<u8>) -> Outcome<T>,
     ) -> Outcome<T> {
         if let Some(effect) = self.pending[family as usize].get_mut(key) {
-            if let Some(mark) = self.mark.as_mut().filter(|_| effect.mark != self.marks) {
+            if let Some(mark) = self.savepoints.last_mut().filter(|mark| !mark.has_logged(effect)) {
                 mark.note(family, key, Some(effect.clone()));
                 effect.mark = self.marks;
             }
@@ -337,7 +337,7 @@ impl<'s> Overlay<'s> {
 
     /// Spills what the last savepoint has kept in memory.
     pub(crate) fn spill_after_savepoint(&mut self) -> Outcome<()> {
-        if self.is_spill_due && !self.cleared { self.spill_now() } else { Ok(()) }
+        if self.spilled_at_depth > self.savepoints.len() && !self.cleared { self.spill_now() } else { Ok(()) }
     }
 
     /// Whether the run should take no further batch: it is large, or can spill no more.
@@ -356,7 +356,7 @@ impl<'s> Overlay<'s> {
     fn spill_now(&mut self) -> Outcome<()> {
         self.may_spill()?;
         // Effects on versions older than the savepoint stay in memory, because a rollback may have to restore them.
-        let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
+        let new_from = self.savepoints.last().map_or(self.new_from, Savepoint::next_version);
         // A split turns a hash table into a tree, which slows the rest of a large change to old content.
         let has_new = new_from < self.state.next_version;
         let new_from = RowKey::of(&version_start(new_from));
@@ -382,7 +382,7 @@ impl<'s> Overlay<'s> {
         }
         self.unspilled_from = self.state.next_version;
         self.has_spilled = true;
-        self.is_spill_due = self.mark.is_some();
+        self.spilled_at_depth = self.savepoints.len();
         self.bytes = 0;
         Ok(())
     }

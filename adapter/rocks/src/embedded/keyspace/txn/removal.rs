@@ -20,12 +20,24 @@ pub(crate) const MAX_POINT_DELETES: u64 = 512;
 const MAX_POINT_DELETES_OF_RUN: u64 = 1 << 20;
 /// Up to this many point deletes take no more memory than a range deletion.
 const FEW_POINT_DELETES: u64 = 4;
+/// The key of a row includes its field or member. This many bytes of keys count as one more point delete.
+const KEY_BYTES_PER_DELETE: u64 = 128;
+/// The keys of point deletes may be this long on average.
+const LONG_KEY_BYTES: u64 = 2048;
 
 impl Overlay<'_> {
+    /// The most rows of one range that are deleted one by one, and the most bytes of their keys.
+    fn point_delete_limits(&self) -> (u64, u64) {
+        if self.point_deletes < MAX_POINT_DELETES_OF_RUN {
+            (MAX_POINT_DELETES, MAX_POINT_DELETES * LONG_KEY_BYTES)
+        } else {
+            (FEW_POINT_DELETES, FEW_POINT_DELETES * KEY_BYTES_PER_DELETE)
+        }
+    }
+
     /// Decides whether to delete this many rows one by one.
     fn admits_point_deletes(&mut self, count: u64) -> bool {
-        let most =
-            if self.point_deletes < MAX_POINT_DELETES_OF_RUN { MAX_POINT_DELETES } else { FEW_POINT_DELETES };
+        let (most, _) = self.point_delete_limits();
         self.point_deletes += if count <= most { count } else { 0 };
         count <= most
     }
@@ -100,16 +112,20 @@ impl Overlay<'_> {
         upper: KeyBuf,
         count: u64,
     ) -> Outcome<Option<u64>> {
+        let (_, most_key_bytes) = self.point_delete_limits();
         if self.admits_point_deletes(count) {
-            let (mut found, mut bytes) = (Vec::new(), 0);
+            let (mut found, mut bytes, mut key_bytes) = (Vec::new(), 0, 0);
             let range = KeyRange::new(lower.clone(), upper.clone());
             let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
                 found.push(KeyBuf::from_slice(key));
                 bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
+                key_bytes += key.len() as u64;
                 // `count` may be an underestimate.
-                Ok(if found.len() as u64 > MAX_POINT_DELETES { Flow::Break(()) } else { Flow::Continue(()) })
+                let is_many = found.len() as u64 > MAX_POINT_DELETES || key_bytes > most_key_bytes;
+                Ok(if is_many { Flow::Break(()) } else { Flow::Continue(()) })
             })?;
             if flow.is_continue() {
+                self.point_deletes += key_bytes / KEY_BYTES_PER_DELETE;
                 found.into_iter().try_for_each(|key| self.delete(family, key))?;
                 return Ok(Some(bytes));
             }
@@ -121,7 +137,7 @@ impl Overlay<'_> {
     fn delete_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf) {
         self.pending[family as usize].remove_range(&lower..&upper, |key, effect| {
             self.bytes = self.bytes.saturating_sub(effect.size(key.bytes()));
-            if let Some(mark) = &mut self.mark {
+            if let Some(mark) = self.savepoints.last_mut() {
                 mark.note(family, key.bytes(), Some(effect));
             }
         });
@@ -138,7 +154,7 @@ impl Overlay<'_> {
             touched: std::mem::take(&mut self.touched),
             moved: std::mem::take(&mut self.moved),
         };
-        if let Some(mark) = &mut self.mark {
+        if let Some(mark) = self.savepoints.last_mut() {
             mark.note_clear(removed);
         }
         self.bytes = 0;
@@ -156,6 +172,21 @@ mod tests {
     use super::*;
     use crate::embedded::keyspace::txn::Txn;
     use crate::embedded::tests::{around, new_store, put_list};
+
+    #[test]
+    fn rows_with_long_names_are_deleted_by_a_range() {
+        let (_dir, store) = new_store();
+        let overhead = crate::embedded::db::schema::member_key(0, b"").len() as u64;
+        for bytes in around(MAX_POINT_DELETES * LONG_KEY_BYTES) {
+            let member = vec![1; (bytes - overhead) as usize];
+            crate::embedded::tests::commit(&store, |txn| txn.set_put(&bytes.to_le_bytes(), &member));
+            let mut txn = Txn::begin(&store, None);
+            assert!(txn.remove(&bytes.to_le_bytes()).unwrap());
+            let is_range = bytes > MAX_POINT_DELETES * LONG_KEY_BYTES;
+            assert_eq!(txn.source.effect_counts().1, usize::from(is_range));
+            assert_eq!(txn.source.point_deletes, 1 + if is_range { 0 } else { bytes / KEY_BYTES_PER_DELETE });
+        }
+    }
 
     #[test]
     fn a_run_with_many_point_deletes_turns_to_ranges() {

@@ -184,6 +184,9 @@ impl<'s> Txn<'s> {
         // The run has no effects of its own on this content, or the result would be invalid.
         for family in Family::VERSIONED {
             let (own, adopted) = (&mut overlay.pending[family as usize], &mut effects[family as usize]);
+            if let Some(savepoint) = overlay.savepoints.last_mut() {
+                adopted.unordered().for_each(|(key, _)| savepoint.note(family, key.bytes(), None));
+            }
             if adopted.len() > own.len() {
                 std::mem::swap(own, adopted);
             }
@@ -202,11 +205,11 @@ impl<'s> Txn<'s> {
 
     /// Whether executing the command now would give the same result.
     fn is_valid(&self, result: &Speculated) -> Outcome<bool> {
-        let Overlay { state, cluster_version, mark, cleared, ranges, pending, .. } = &self.source;
+        let Overlay { state, cluster_version, cleared, ranges, pending, .. } = &self.source;
         let has_same_ids =
             (0..=u8::MAX).all(|number| state.databases.id(number) == result.databases.id(number));
         let is_same_place = has_same_ids && self.selected() == result.database;
-        if !is_same_place || *cluster_version != result.cluster_version || mark.is_some() || *cleared {
+        if !is_same_place || *cluster_version != result.cluster_version || *cleared {
             return Ok(false);
         }
         // A replica has attached since the speculation began.
