@@ -232,7 +232,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// in the array header.
     async fn put_exec(&mut self, count: usize, replies: Vec<Reply>) -> Result<(), Closed> {
         if replies.len() == count {
-            return self.put(&Reply::Array(replies)).await;
+            return self.put_owned(Reply::Array(replies)).await;
         }
         if self.caller.session.answers() {
             self.socket.begin_array(count);
@@ -297,8 +297,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             calls.into_iter().map(|(database, args)| ReadCall { database, args }).collect();
         let own = calls.len();
         calls.extend(revision_calls(watched.keys()));
-        let mut replies =
-            self.store.read_together(&mut self.caller, &mut self.counts, calls, &tracked).await?;
+        let mut replies = self.read_together(calls, &tracked).await?;
         let found = revisions_of(replies.split_off(own.min(replies.len())))?;
         Ok(self.is_unchanged(watched, &found).then_some(replies))
     }

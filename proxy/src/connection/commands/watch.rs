@@ -77,10 +77,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     async fn read_revisions(&mut self, keys: Vec<DatabaseKey>) -> Result<Vec<(DatabaseKey, u64)>, Reply> {
-        let replies = self
-            .store
-            .read_together(&mut self.caller, &mut self.counts, revision_calls(keys.iter()), &[])
-            .await?;
+        let replies = self.read_together(revision_calls(keys.iter()), &[]).await?;
         Ok(keys.into_iter().zip(revisions_of(replies)?).collect())
     }
 

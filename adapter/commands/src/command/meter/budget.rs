@@ -209,6 +209,7 @@ impl Budget {
         run: ReadFn,
         call: &Call<'_>,
     ) -> Outcome<Reply> {
+        adapter_api::read_memory::begin_command(self.used.memory)?;
         if !is_metered(spec) {
             let reply = run(keyspace, call)?;
             return if spec.flags.has(Flags::INTERNAL) { Ok(reply) } else { self.take(reply) };

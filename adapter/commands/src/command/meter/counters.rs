@@ -147,8 +147,12 @@ impl Meter {
     #[inline]
     pub(super) fn hold(&self, bytes: u64) -> Outcome<()> {
         self.add(&self.held, bytes, self.limits.memory.saturating_sub(self.kept.get()), MEMORY_EXCEEDED)?;
-        self.peak.set(self.peak.get().max(self.kept.get().saturating_add(self.held.get())));
-        Ok(())
+        let total = self.kept.get().saturating_add(self.held.get());
+        if total <= self.peak.get() {
+            return Ok(());
+        }
+        self.peak.set(total);
+        adapter_api::read_memory::hold(total).inspect_err(|_| self.exceeded.set(Some(MEMORY_EXCEEDED)))
     }
 
     pub(super) fn release(&self, bytes: u64) {
