@@ -15,6 +15,7 @@
 //! | [`usage`] | the resources that a command uses |
 //! | [`version`] | the cluster version that each feature needs |
 //! | [`slow_reads`] | the limit on concurrent slow reads |
+//! | [`read_memory`] | reserves the memory of a client's read |
 //! | [`command_trace`] | reports which command of a batch is executing |
 //! | [`durable_file`], [`disk`] | crash-safe file operations, and free space |
 //! | [`failpoint`] | points at which tests can pause a process |
@@ -32,6 +33,7 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 pub mod keyspace;
+pub mod read_memory;
 pub mod reserved;
 pub mod slow_reads;
 pub mod snapshot;

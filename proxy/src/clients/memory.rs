@@ -8,10 +8,12 @@
 //! or its commands run: closing it would free nothing until they finish, and would lose the replies. Meanwhile, large
 //! clients get backpressure: their input is not read, and replies are produced only as fast as they are consumed. So
 //! the total exceeds the limit by at most one step per client.
+//!
+//! Large [replies](super::replies) do not get that far: they wait until they fit.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conf::MemoryBound;
 use dashmap::DashMap;
@@ -19,6 +21,7 @@ use metrics::{Counter, Gauge};
 use raft::listener::LogLimiter;
 
 use super::client::{Client, Directive};
+use super::replies::{STALL_TIMEOUT, stalled_for};
 use super::usage::{LARGE, MemoryUsage};
 use crate::resources::available_memory::available;
 
@@ -146,16 +149,40 @@ impl ClientMemory {
         let Ok(_turn) = self.turn.try_lock() else { return };
         while resting() > bound {
             let Some(client) = largest(clients) else { return };
-            let bytes = client.usage.counted.load(Relaxed);
-            client.usage.leaving.store(bytes, Relaxed);
-            self.leaving.fetch_add(bytes, Relaxed);
-            client.ask(Directive::Close);
-            self.evicted.fetch_add(1, Relaxed);
-            self.evictions.increment(1);
-            if let Some(untold) = self.quiet.line() {
-                let (client, address, all) = (client.id, client.address, self.total());
-                tracing::warn!(client, %address, bytes, all, bound, untold, "a client was disconnected: total client memory exceeds limits.max_client_memory");
-            }
+            self.evict(&client, bound, "total client memory exceeds");
+        }
+    }
+
+    /// Evicts the client that has left a large output unread for longest, once that is too long. Returns whether such a
+    /// client is being closed.
+    pub(super) fn evict_stalled(
+        &self,
+        bound: usize,
+        clients: &DashMap<u64, Arc<Client>>,
+        now: Instant,
+    ) -> bool {
+        let stalled = clients.iter().filter_map(|entry| {
+            let stalled = stalled_for(entry.value(), now).filter(|stalled| *stalled >= STALL_TIMEOUT)?;
+            Some((stalled, Arc::clone(entry.value())))
+        });
+        let Some((_, client)) = stalled.max_by_key(|(stalled, client)| (*stalled, client.id)) else {
+            return false;
+        };
+        if client.directive() != Directive::Close {
+            self.evict(&client, bound, "it does not read its replies, and others wait for memory within");
+        }
+        true
+    }
+
+    fn evict(&self, client: &Client, bound: usize, reason: &str) {
+        let bytes = client.usage.counted.load(Relaxed);
+        self.leaving.fetch_add(bytes.wrapping_sub(client.usage.leaving.swap(bytes, Relaxed)), Relaxed);
+        client.ask(Directive::Close);
+        self.evicted.fetch_add(1, Relaxed);
+        self.evictions.increment(1);
+        if let Some(untold) = self.quiet.line() {
+            let (client, address, all) = (client.id, client.address, self.total());
+            tracing::warn!(client, %address, bytes, all, bound, untold, "a client was disconnected: {reason} limits.max_client_memory");
         }
     }
 }

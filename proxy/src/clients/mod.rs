@@ -6,6 +6,7 @@
 //! | [`mailbox`] | queued push messages |
 //! | [`output_limits`] | output buffer limits |
 //! | [`client`] | a connection's shared state |
+//! | [`replies`] | reservations for large replies, and the commands that wait for them |
 //! | [`memory`] | total client memory and its limit |
 //! | [`registry`] | all connections |
 //! | [`pause`] | `CLIENT PAUSE` |
@@ -18,6 +19,7 @@ mod memory;
 mod output_limits;
 pub(crate) mod pause;
 mod registry;
+mod replies;
 mod usage;
 
 pub(crate) use client::{Client, Directive, TrackingInfo};

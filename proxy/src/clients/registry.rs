@@ -4,13 +4,16 @@ use std::net::SocketAddr;
 use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use conf::Live;
 use dashmap::DashMap;
+use tokio::sync::SemaphorePermit;
 
 use super::client::{Client, Directive};
 use super::memory::ClientMemory;
 use super::output_limits::OutputLimits;
+use super::replies::{Level, Replies};
 
 /// All connections.
 #[derive(Default)]
@@ -20,6 +23,8 @@ pub(crate) struct Clients {
     output_limits: Arc<OutputLimits>,
     /// The total memory usage of all clients.
     pub(crate) memory: ClientMemory,
+    /// The part of it that large replies take, or have reserved.
+    pub(crate) replies: Replies,
 }
 
 impl Clients {
@@ -51,6 +56,32 @@ impl Clients {
     pub(crate) fn remove(&self, client: &Client) {
         self.by_id.remove(&client.id);
         self.memory.forget(client);
+        self.replies.count(client, 0, false, false);
+    }
+
+    fn level(&self, bound: usize) -> Level {
+        Level { total: self.memory.total(), bound }
+    }
+
+    /// Grows the reservation of a read, if that needs no wait.
+    pub(crate) fn grow_reservation(&self, client: &Client, from: usize, to: usize, bound: usize) -> bool {
+        self.replies.grow(client, from, to, self.level(bound))
+    }
+
+    /// Waits until `bytes` are reserved for a read, and evicts stalled clients meanwhile.
+    pub(crate) async fn reserve(&self, client: &Client, bytes: usize, bound: impl Fn() -> usize) {
+        let evict = || self.memory.evict_stalled(bound(), &self.by_id, Instant::now());
+        self.replies.reserve(client, bytes, || self.level(bound()), evict).await;
+    }
+
+    /// Waits until a write may be proposed, and evicts stalled clients meanwhile.
+    pub(crate) async fn admit_write(
+        &self,
+        client: &Client,
+        bound: impl Fn() -> usize,
+    ) -> Option<SemaphorePermit<'_>> {
+        let evict = || self.memory.evict_stalled(bound(), &self.by_id, Instant::now());
+        self.replies.admit_write(client, || self.level(bound()), evict).await
     }
 
     /// Evicts the largest clients while the total memory exceeds `bound`.
@@ -104,8 +135,10 @@ impl Clients {
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering::Relaxed;
+    use std::time::Duration;
 
     use super::super::memory::STEP;
+    use super::super::replies::STALL_TIMEOUT;
     use super::super::usage::{LARGE, MemoryUsage};
     use super::*;
 
@@ -159,6 +192,26 @@ mod tests {
         assert!(!clients.memory.holds_back(&small, bound));
         clients.memory.count(&busy, &MemoryUsage::default(), false);
         assert!(!clients.memory.holds_back(&next, bound));
+    }
+
+    #[test]
+    fn a_large_output_is_evicted_once_it_has_not_moved_for_too_long() {
+        for (bytes, no_evict) in [(LARGE, false), (LARGE + 1, false), (LARGE + 1, true)] {
+            let clients = Clients::default();
+            let client = client(&clients, bytes, true);
+            client.usage.no_evict.store(no_evict, Relaxed);
+            clients.replies.count(&client, bytes, false, true);
+            let due = client.connected()
+                + STALL_TIMEOUT
+                + Duration::from_millis(client.usage.moved_ms.load(Relaxed));
+            let evicts = [due - Duration::from_nanos(1), due, due]
+                .map(|now| clients.memory.evict_stalled(0, &clients.by_id, now));
+            let is_evicted = bytes > LARGE && !no_evict;
+            assert_eq!(
+                (evicts, clients.memory.evicted()),
+                ([false, is_evicted, is_evicted], is_evicted.into())
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The memory usage of one connection.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// A client that uses less memory than this is never throttled.
 pub(crate) const LARGE: usize = 64 * 1024;
@@ -26,6 +26,8 @@ pub(crate) struct MemoryUsage {
     pub(crate) pieces: usize,
     /// The total size of the queued output chunks.
     pub(crate) piece_bytes: usize,
+    /// The part of the first chunk that is sent. It is freed only with the rest.
+    pub(crate) sent: usize,
     /// Commands queued since `MULTI`.
     pub(crate) transaction: usize,
     /// The names of subscribed channels and patterns.
@@ -41,6 +43,7 @@ impl MemoryUsage {
             + self.input
             + self.reply_capacity
             + self.piece_bytes
+            + self.sent
             + self.transaction
             + self.subscriptions
             + self.pushes
@@ -68,6 +71,7 @@ pub(crate) struct Usage {
     reply_capacity: AtomicUsize,
     pieces: AtomicUsize,
     piece_bytes: AtomicUsize,
+    sent: AtomicUsize,
     transaction: AtomicUsize,
     subscriptions: AtomicUsize,
     pushes: AtomicUsize,
@@ -77,6 +81,13 @@ pub(crate) struct Usage {
     pub(super) moving: AtomicUsize,
     /// Its share of the memory of clients that are being evicted.
     pub(super) leaving: AtomicUsize,
+    /// Its share of the large [replies](super::replies), and of the unreserved ones.
+    pub(super) output: AtomicUsize,
+    pub(super) unreserved: AtomicUsize,
+    /// The age of the connection when that output last moved.
+    pub(super) moved_ms: AtomicU64,
+    /// A command is running instead of sending, so it is not the client that holds up the output.
+    pub(crate) is_busy: AtomicBool,
     /// `CLIENT NO-EVICT`.
     pub(crate) no_evict: AtomicBool,
 }
@@ -93,6 +104,7 @@ impl Usage {
             reply_capacity: self.reply_capacity.load(Relaxed),
             pieces: self.pieces.load(Relaxed),
             piece_bytes: self.piece_bytes.load(Relaxed),
+            sent: self.sent.load(Relaxed),
             transaction: self.transaction.load(Relaxed),
             subscriptions: self.subscriptions.load(Relaxed),
             pushes: self.pushes.load(Relaxed),
@@ -119,6 +131,7 @@ impl Usage {
         self.reply_capacity.store(holdings.reply_capacity, Relaxed);
         self.pieces.store(holdings.pieces, Relaxed);
         self.piece_bytes.store(holdings.piece_bytes, Relaxed);
+        self.sent.store(holdings.sent, Relaxed);
         self.transaction.store(holdings.transaction, Relaxed);
         self.subscriptions.store(holdings.subscriptions, Relaxed);
         self.pushes.store(holdings.pushes, Relaxed);

@@ -13,6 +13,7 @@
 //! | [`admission`], [`routing`], [`paused`] | whether a command is rejected, redirected or delayed |
 //! | [`classify`] | how an admitted command runs |
 //! | [`commands`] | runs it |
+//! | [`reservation`] | reserves the memory of a read, or waits for it |
 //! | `write` | proposes writes to Raft and collects their replies |
 //! | [`in_process`] | runs the console's commands, without a socket |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
@@ -40,6 +41,7 @@ mod paused;
 mod pipeline;
 mod pushed_keys;
 mod replicating;
+mod reservation;
 mod routing;
 mod script_cache;
 mod serve;
@@ -51,6 +53,7 @@ mod write;
 use std::sync::Arc;
 
 use adapter::Reply;
+use adapter::read_memory::Pool;
 pub(crate) use commands::time_slice::SliceQueue;
 use raft::listener::Slot;
 pub(crate) use serve::TOO_MANY;
@@ -61,6 +64,7 @@ use self::closed::Closed;
 use self::commands::pubsub::Publisher;
 use self::counts::Counts;
 use self::pushed_keys::PushedKeys;
+use self::reservation::Account;
 use self::socket::Socket;
 use self::store::Store;
 use crate::clients::Client;
@@ -75,6 +79,7 @@ pub(crate) struct Connection<S> {
     counts: Counts,
     fed: PushedKeys,
     publisher: Publisher,
+    account: Arc<dyn Pool>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
@@ -85,6 +90,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     fn with_slot(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Option<Slot>) -> Self {
         Self {
+            account: Arc::new(Account { shared: Arc::clone(&shared), client: Arc::clone(&client) }),
             caller: Caller::new(shared, client),
             socket: Socket::new(stream, slot),
             store: Store::default(),
@@ -103,5 +109,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Adds the reply to the current command. Not `async`, which would enlarge the future.
     fn put(&mut self, reply: &Reply) -> impl Future<Output = Result<(), Closed>> {
         self.socket.put(&self.caller, reply)
+    }
+
+    /// Like `put`, for a reply that may be large.
+    fn put_owned(&mut self, reply: Reply) -> impl Future<Output = Result<(), Closed>> {
+        self.socket.put_owned(&self.caller, reply)
     }
 }

@@ -1,15 +1,18 @@
 //! A connection's position in the log, and the read barriers that order its reads after its writes.
 
+use std::sync::Arc;
 use std::time::Instant;
 
-use adapter::{DatabaseKey, ReadCall, Reply, command};
+use adapter::{DatabaseKey, ReadCall, ReadOutcome, Reply, command};
 use bytes::Bytes;
 use conf::Consistency;
 use raft::{Handle, ReadError};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 
+use super::Connection;
 use super::caller::Caller;
-use super::counts::Counts;
+use crate::clients::Directive;
 use crate::resp::errors::RespError;
 
 /// The state that orders a connection's reads and writes against the log.
@@ -69,37 +72,60 @@ impl Store {
             _ => handle.read_barrier(consistency, caller.session.seen).await,
         }
     }
+}
 
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs reads on one view, and tracks the `tracked` keys for the client. Returns one reply for each read, or the
-    /// error that answers all of them.
+    /// error that answers all of them. Their memory stays reserved until the next reply is added.
     pub(super) async fn read_together(
-        &self,
-        caller: &mut Caller,
-        counts: &mut Counts,
+        &mut self,
         calls: Vec<ReadCall>,
         tracked: &[Bytes],
     ) -> Result<Vec<Reply>, Reply> {
-        let (consistency, handle) = (caller.session.consistency, &caller.shared.handle);
-        let track =
-            || caller.shared.tracking.remember(caller.client.number, tracked.iter().map(|key| &key[..]));
-        self.barrier(caller, consistency).await.map_err(|error| error.reply())?;
+        let (consistency, shared) = (self.caller.session.consistency, Arc::clone(&self.caller.shared));
+        let (handle, number) = (&shared.handle, self.caller.client.number);
+        let track = || shared.tracking.remember(number, tracked.iter().map(|key| &key[..]));
+        self.store.barrier(&self.caller, consistency).await.map_err(|error| error.reply())?;
         track();
-        let mut outcomes = handle.adapter().read_together(calls.clone(), handle.now_ms()).await;
+        let mut outcomes = self.read_view(&calls, handle.now_ms()).await?;
         let due: Vec<DatabaseKey> =
             outcomes.iter_mut().flat_map(|outcome| std::mem::take(&mut outcome.expired)).collect();
         if consistency.removes_what_is_due() && !due.is_empty() {
+            outcomes.clear();
+            self.socket.reservation = None;
             expire(handle, &due).await?;
             // The removal has dropped the keys from the tracking table.
             track();
-            outcomes = handle.adapter().read_together(calls, 0).await;
+            outcomes = self.read_view(&calls, 0).await?;
         }
         let unavailable = Reply::error(raft::STORAGE_UNAVAILABLE);
         if outcomes.first().is_some_and(|outcome| outcome.reply == unavailable) {
             return Err(unavailable);
         }
-        caller.session.saw(handle.seen_upto());
-        outcomes.iter().for_each(|outcome| counts.add_lookups(outcome.lookups));
+        self.caller.session.saw(handle.seen_upto());
+        outcomes.iter().for_each(|outcome| self.counts.add_lookups(outcome.lookups));
         Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())
+    }
+
+    /// Runs the reads once their memory is reserved. Fails if the connection ends before that.
+    async fn read_view(&mut self, calls: &[ReadCall], now_ms: u64) -> Result<Vec<ReadOutcome>, Reply> {
+        self.socket.reservation = None;
+        let mut reservation = self.empty_reservation();
+        loop {
+            let read = self.caller.shared.handle.adapter().read_together(calls.to_vec(), now_ms);
+            let refused = match reservation.run(read).await {
+                Ok((outcomes, reservation)) => {
+                    self.socket.reservation = Some(reservation);
+                    return Ok(outcomes);
+                }
+                Err(refused) => refused,
+            };
+            reservation = self.wait_for_reservation(refused).await.map_err(|closed| {
+                self.caller.client.ask(Directive::Close);
+                self.caller.session.closing = true;
+                Reply::Error(format!("ERR the connection is closing: {closed}").into())
+            })?;
+        }
     }
 }
 

@@ -52,7 +52,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.caller.note_if_slow(took, || requests.args(first).collect(), count.saturating_sub(1));
             }
             for reply in replies {
-                self.put(&reply).await?;
+                self.put_owned(reply).await?;
             }
         }
         Ok(())
@@ -116,6 +116,12 @@ impl Store {
         let count = commands.count() as usize;
         self.await_subscriptions(caller).await;
         let shared = &caller.shared;
+        let turn = match shared.clients.replies.has_unreserved() {
+            true => {
+                Box::pin(shared.clients.admit_write(&caller.client, || shared.client_memory_bound())).await
+            }
+            false => None,
+        };
         let attached = shared.blocked.attach_pops(&mut commands);
         let proposed = if attached.is_empty() && pop.is_none() {
             shared.handle.propose(commands).await
@@ -129,6 +135,7 @@ impl Store {
             // The replies cannot be matched to the commands.
             return Err(raft::ProposeError::Unknown.reply());
         }
+        drop(turn);
         self.wrote(caller, committed.index);
         Ok(committed.replies)
     }

@@ -17,6 +17,8 @@ pub const SLICES: usize = 64;
 pub struct Output {
     closed: VecDeque<Bytes>,
     closed_bytes: usize,
+    /// The bytes of the first chunk that are sent.
+    sent: usize,
     open: BytesMut,
 }
 
@@ -39,6 +41,11 @@ impl Output {
     /// The number of unsent bytes.
     pub fn len(&self) -> usize {
         self.closed_bytes + self.open.len()
+    }
+
+    /// The bytes that are still in memory. A chunk is freed only when all of it is sent.
+    pub(crate) fn memory(&self) -> usize {
+        self.len() + self.sent
     }
 
     /// The length and capacity of the open buffer.
@@ -75,8 +82,10 @@ impl Output {
             self.closed_bytes -= part;
             sent -= part;
             if !piece.is_empty() {
+                self.sent += part;
                 return;
             }
+            self.sent = 0;
             self.closed.pop_front();
         }
         if sent < self.open.len() {
@@ -110,6 +119,17 @@ mod tests {
             output.advance(n);
             assert_eq!((output.len(), &output.open[..]), (1, &b"x"[..]));
         }
+    }
+
+    #[test]
+    fn a_chunk_takes_its_memory_until_all_of_it_is_sent() {
+        let mut output = Output::default();
+        (0..2).for_each(|_| output.push(Bytes::from_static(b"abc")));
+        let memory = [1, 1, 2, 2].map(|sent| {
+            output.advance(sent);
+            output.memory()
+        });
+        assert_eq!(memory, [6, 6, 3, 0]);
     }
 
     #[test]

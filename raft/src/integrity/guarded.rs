@@ -16,6 +16,7 @@ use adapter::snapshot::Digest;
 use adapter::{
     Adapter, Applied, Batch, ClusterAccess, CommandBuffer, DatabaseKey, Detached, EngineStats, Fact, Health,
     ImportSource, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
+    read_memory,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -30,6 +31,9 @@ use crate::read::watermark::Watermark;
 /// The error of a read that neither this node nor a peer can answer.
 pub const STORAGE_UNAVAILABLE: &str =
     "LOADING this node's storage is out of service, and no other member has answered the read";
+
+/// What a client's read reserves for a peer's reply, whose size is not known yet. This limits the reads in flight.
+const ASSUMED_REPLY_BYTES: u64 = 4 << 20;
 
 /// Reads that a peer runs on one view, once it has applied `index`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -114,7 +118,13 @@ impl Guarded {
     }
 
     async fn forward(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
+        if let Err(refused) = read_memory::begin_command(ASSUMED_REPLY_BYTES) {
+            return vec![Reply::from(refused).into(); calls.len()];
+        }
         if let Some(outcomes) = self.ask_peers(&calls, now_ms).await {
+            // After a refusal, the caller discards the replies.
+            let _ =
+                read_memory::begin_command(outcomes.iter().map(|outcome| outcome.reply.size() as u64).sum());
             return outcomes;
         }
         // A corrupt storage still has most keys. The users are needed to let an operator log in.

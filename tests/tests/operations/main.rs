@@ -17,6 +17,7 @@ mod newcomer;
 mod protected;
 mod refusals;
 mod reload;
+mod reply_budget;
 mod source_rules;
 mod tls;
 mod unauthenticated;

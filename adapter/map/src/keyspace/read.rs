@@ -120,14 +120,14 @@ impl Keyspace for MapKeyspace<'_> {
     }
 
     fn string(&self, key: &[u8]) -> Outcome<Option<Bytes>> {
-        Ok(self
-            .typed(key, Kind::String)?
-            .map(|record| self.read_string(&record, 0, record.len))
-            .transpose()?)
+        let Some(record) = self.typed(key, Kind::String)? else { return Ok(None) };
+        adapter_api::read_memory::prepare(record.len)?;
+        Ok(Some(self.read_string(&record, 0, record.len)?))
     }
 
     fn string_range(&self, key: &[u8], start: u64, len: u64) -> Outcome<Bytes> {
         let Some(record) = self.typed(key, Kind::String)? else { return Ok(Bytes::new()) };
+        adapter_api::read_memory::prepare(record.len.saturating_sub(start).min(len))?;
         Ok(self.read_string(&record, start, len)?)
     }
 

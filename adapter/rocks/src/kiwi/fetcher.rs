@@ -55,6 +55,9 @@ pub(crate) enum FetchError {
     /// The request failed.
     #[error("the storage does not answer: {0}")]
     Request(#[from] RequestError),
+    /// The values do not fit into the reader's [reservation](adapter_api::read_memory).
+    #[error("no memory is free for the values")]
+    NoMemory,
     /// The index failed.
     #[error(transparent)]
     Store(#[from] StorageError),

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use adapter_api::error::{Outcome, Stop};
+use adapter_api::read_memory;
 use bytes::Bytes;
 
 use super::fetcher::{FetchError, Fetcher, Found};
@@ -119,12 +120,14 @@ impl ReadContext {
         let (needs, known) = (self.take_needs(), self.fetched.get_mut().len());
         let is_poor = !was_cut_short && needs.len() * 2 <= known;
         self.waits = None;
-        if known == 0 {
-            extra.extend(fetcher.next_in_series(&needs)?);
-        }
         // A plain read collects all of its missing values by itself.
         if self.expects_many || known > 0 && needs.len() == 1 {
             extra.extend(self.read_ahead.get_mut().around(&fetcher.store(), &needs)?);
+        }
+        self.reserve(needs.iter().chain(&extra))?;
+        // These few are for later commands, so a small read does not wait for their memory.
+        if known == 0 {
+            extra.extend(fetcher.next_in_series(&needs)?);
         }
         let wanted = self.wanted(&needs, extra);
         let found = fetcher.fetch_uncached(wanted).await?;
@@ -146,8 +149,18 @@ impl ReadContext {
         left.set(left.get().checked_sub(1)?);
         let needs = [(id.clone(), pointer)];
         let ahead = self.read_ahead.borrow_mut().around(&fetcher.store(), &needs).ok()?;
-        self.add_awaited(fetcher.fetch_blocking(self.wanted(&needs, ahead))?);
+        let wanted = self.wanted(&needs, ahead);
+        self.reserve(wanted.iter()).ok()?;
+        self.add_awaited(fetcher.fetch_blocking(wanted)?);
         self.known(id, pointer)
+    }
+
+    /// Reserves the memory of the values that are kept, and of those that are about to be fetched.
+    fn reserve<'v>(&self, wanted: impl Iterator<Item = &'v RemoteValue>) -> Result<(), FetchError> {
+        let recent = self.recent.borrow();
+        let lens = wanted.map(|(_, pointer)| pointer.len).chain(recent.values().map(|(at, _)| at.len));
+        let bytes = MAX_KEPT_BYTES - self.room.get() + lens.map(|len| VALUE_OVERHEAD + len).sum::<u64>();
+        read_memory::fetch(bytes).map_err(|_| FetchError::NoMemory)
     }
 
     fn add_awaited(&self, found: Vec<Found>) {

@@ -41,7 +41,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if !wait.takes() {
             let reply = self.run_blocking_xread(found, args, wait).await?;
             self.counts.end_group(&self.caller, began.elapsed());
-            return self.put(&reply).await;
+            return self.put_owned(reply).await;
         }
         if self.caller.shared.blocked.wind_down.has_begun() {
             return Err(self.hold_until_closed().await);
@@ -63,7 +63,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.counts.add_failures(&self.caller, 0, std::slice::from_ref(&reply));
         self.counts.end_group(&self.caller, began.elapsed());
         self.caller.note_if_slow(worked, || args.to_vec(), 0);
-        self.put(&reply).await
+        self.put_owned(reply).await
     }
 
     /// Holds a blocking pop during a shutdown. Returns why the connection ends.
@@ -230,11 +230,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // Register before the first read, so that no change is missed.
         let waiting = self.caller.shared.blocked.wait(&self.caller.client, database, wait.clone());
         let first = wait.first_look().into_iter().map(|args| ReadCall { database, args });
-        let mut seen =
-            match self.store.read_together(&mut self.caller, &mut self.counts, first.collect(), &[]).await {
-                Ok(seen) => seen.into_iter(),
-                Err(reply) => return Ok(reply),
-            };
+        let mut seen = match self.read_together(first.collect(), &[]).await {
+            Ok(seen) => seen.into_iter(),
+            Err(reply) => return Ok(reply),
+        };
         match seen.next() {
             Some(Reply::Null | Reply::NullArray) | None => wait.begin_behind(seen.as_slice()),
             Some(reply) => return Ok(reply),
@@ -245,6 +244,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         {
             return Ok(error);
         }
+        drop(seen);
         self.caller.client.shown().is_blocked = true;
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let ended = self.until_read(found, args, &wait, &waiting, deadline).await;
@@ -272,12 +272,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if waiting.is_to_look() || look_again.is_some_and(|at| at <= Instant::now()) {
                 look_again = None;
                 let call = ReadCall { database: self.caller.session.database, args: wait.call() };
-                match self
-                    .store
-                    .read_together(&mut self.caller, &mut self.counts, vec![call], &[])
-                    .await
-                    .map(|mut replies| replies.pop())
-                {
+                match self.read_together(vec![call], &[]).await.map(|mut replies| replies.pop()) {
                     Ok(Some(Reply::Null | Reply::NullArray) | None) => {}
                     // The key may become a stream again.
                     Ok(Some(error)) if wait.keys.len() == 1 && error == Reply::from(WRONG_TYPE) => {}

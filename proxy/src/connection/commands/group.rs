@@ -9,6 +9,7 @@ use std::time::Instant;
 use adapter::command::arg;
 use adapter::command::attribution::Attribution;
 use adapter::command::generic::OWN;
+use adapter::read_memory::{Refused, Reservation};
 use adapter::{CommandBuffer, ReadOutcome, Reply, Spec};
 use bytes::Bytes;
 use conf::Consistency;
@@ -39,6 +40,9 @@ const MAX_INLINE_READS: usize = 64;
 
 /// The number of concurrent reads, for a storage whose reads wait for another process or a disk.
 const READS_AT_ONCE: usize = 64;
+
+/// What each of the concurrent reads may take without a reservation.
+const CONCURRENT_ALLOWANCE: usize = 16 * 1024;
 
 /// Commands that run together: one log entry, then reads at one consistency level.
 pub(crate) struct Group<'a> {
@@ -267,36 +271,51 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let shared = Arc::clone(&self.caller.shared);
         // SELECT ends a group.
         let database = self.caller.session.database;
-        let begin =
-            |call: &ReadCall| shared.handle.adapter().read(database, call.args(requests, &user), now_ms);
+        let account = Arc::clone(&self.account);
+        let begin = |call: &ReadCall| {
+            let read = shared.handle.adapter().read(database, call.args(requests, &user), now_ms);
+            Reservation::new(Arc::clone(&account), CONCURRENT_ALLOWANCE, 0).run(read)
+        };
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
         let mut slice = TimeSlice::begin(&shared.slices).await;
         for (position, call) in calls.iter().enumerate() {
             slice.count_read().await;
-            let begun = if let Some(begun) = &mut begun { begun.next().await } else { None };
-            let mut outcome = match (begun, &removal) {
-                (_, Removal::Done) => self.read(*call, requests, 0).await,
-                (Some(outcome), _) => outcome,
-                (None, _) => self.read_ahead(*call, &calls[position + 1..], requests, now_ms).await,
+            let (later, now_ms) =
+                (&calls[position + 1..], if matches!(removal, Removal::Done) { 0 } else { now_ms });
+            let ran = match if let Some(begun) = &mut begun { begun.next().await } else { None } {
+                Some(ran) => ran,
+                None => self.empty_reservation().run(self.read_ahead(*call, later, requests, now_ms)).await,
+            };
+            let (mut outcome, mut reservation) = match ran {
+                Ok(ran) => ran,
+                Err(refused) => {
+                    // The later reads hold reservations, so they start again, one at a time.
+                    begun = None;
+                    Box::pin(self.read(*call, requests, now_ms, Some(refused))).await?
+                }
             };
             let removes = consistency.removes_what_is_due();
             if removes && !outcome.expired.is_empty() && matches!(removal, Removal::None) {
                 let mut keys = std::mem::take(&mut outcome.expired);
+                // The reply is void, and the next reads may have to wait for memory.
+                (begun, outcome.reply, reservation) = (None, Reply::Null, self.empty_reservation());
                 // One removal for all reads of the group, not one for each.
-                for later in &calls[position + 1..] {
+                for later in later {
                     slice.count_read().await;
-                    keys.extend(self.read(*later, requests, now_ms).await.expired);
+                    keys.extend(Box::pin(self.read(*later, requests, now_ms, None)).await?.0.expired);
                 }
                 removal = store::expire(&shared.handle, &keys)
                     .await
                     .map_or_else(Removal::Failed, |()| Removal::Done);
                 // The deletion has dropped these keys from the tracking table.
                 self.remember(&calls[position..], requests);
-                outcome = match &removal {
-                    Removal::Done => self.read(*call, requests, 0).await,
-                    _ => ReadOutcome { expired: keys, ..outcome },
-                };
+                match &removal {
+                    Removal::Done => {
+                        (outcome, reservation) = Box::pin(self.read(*call, requests, 0, None)).await?
+                    }
+                    _ => outcome.expired = keys,
+                }
             }
             self.counts.add_lookups(outcome.lookups);
             if outcome.reply.is_error() {
@@ -305,13 +324,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if outcome.reply.is_error() {
                 self.caller.shared.stats.by_command.failed(call.found.spec, 1);
             }
-            match &removal {
-                Removal::Failed(error) if !outcome.expired.is_empty() => {
-                    let error = error.clone();
-                    self.put(&error).await?;
-                }
-                _ => self.put(&outcome.reply).await?,
+            if let Removal::Failed(error) = &removal
+                && !outcome.expired.is_empty()
+            {
+                outcome.reply = error.clone();
             }
+            self.socket.reservation = Some(reservation);
+            self.put_owned(outcome.reply).await?;
         }
         // An upper bound on the log index that these reads observed.
         self.caller.session.saw(self.caller.shared.handle.seen_upto());
@@ -331,8 +350,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    async fn read(&self, call: ReadCall, requests: &Requests, now_ms: u64) -> ReadOutcome {
-        self.read_ahead(call, &[], requests, now_ms).await
+    /// Runs a read, and waits for memory as often as it is refused.
+    async fn read(
+        &mut self,
+        call: ReadCall,
+        requests: &Requests,
+        now_ms: u64,
+        mut refused: Option<Refused>,
+    ) -> Result<(ReadOutcome, Reservation), Closed> {
+        loop {
+            let reservation = match refused {
+                Some(refused) => self.wait_for_reservation(refused).await?,
+                None => self.empty_reservation(),
+            };
+            match reservation.run(self.read_ahead(call, &[], requests, now_ms)).await {
+                Ok(ran) => return Ok(ran),
+                Err(again) => refused = Some(again),
+            }
+        }
     }
 
     /// If the read has to wait for the disk, the data of the `later` ones is loaded meanwhile.

@@ -3,6 +3,7 @@
 use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::{Pin, pin};
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
@@ -50,6 +51,7 @@ pub(super) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     (unsent, sending): (usize, &mut Sending),
     client: &Client,
 ) -> io::Result<Event> {
+    client.usage.is_busy.store(false, Relaxed);
     let mut asked = pin!(client.asked());
     let waits_for_input = input.is_some() && output.len() <= unsent;
     poll_fn(|cx| {

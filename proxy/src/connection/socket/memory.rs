@@ -9,6 +9,7 @@ use super::Socket;
 use crate::clients::{Directive, LARGE, MemoryUsage};
 use crate::connection::caller::Caller;
 use crate::connection::closed::Closed;
+use crate::connection::reservation::ALLOWANCE;
 use crate::resp::Requests;
 
 /// How often a throttled client checks whether it still is.
@@ -46,16 +47,37 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             reply_capacity,
             pieces,
             piece_bytes,
+            sent: self.output.memory() - self.output.len(),
             transaction: caller.session.transaction_bytes(),
             subscriptions: caller.session.subscribed.as_ref().map_or(0, |subscribed| subscribed.bytes()),
             pushes: caller.client.mailbox.bytes(),
         };
         self.count_at = self.output.len() + OUTPUT_STEP;
-        let moves = !stalled && (self.running.is_some() || self.output.len() > LARGE);
+        let moves = !stalled && (self.running.is_some() || self.output.memory() > LARGE);
         let grew = caller.shared.clients.memory.count(&caller.client, &holdings, moves);
+        // Only a large reply counts as more output, so that a client cannot hide a stall behind small ones.
+        let has_moved = !(self.counted..self.counted + LARGE).contains(&self.output.len());
+        self.counted = self.output.len();
+        caller.client.usage.is_busy.store(self.running.is_some(), Relaxed);
+        self.has_unreserved &= self.output.memory() > LARGE;
+        caller.shared.clients.replies.count(
+            &caller.client,
+            self.output.memory(),
+            self.has_unreserved,
+            has_moved,
+        );
         if grew || (!moves && holdings.total() >= LARGE) {
             caller.shared.clients.relieve(memory_bound(caller));
         }
+    }
+
+    /// Replaces the reservation of the last reply by the size of the output. Returns whether [`Self::count_output`] is due.
+    pub(super) fn end_reply(&mut self, caller: &Caller) -> bool {
+        let Some(_reservation) = self.reservation.take().filter(|it| it.bytes() > ALLOWANCE) else {
+            return self.is_due_for_count();
+        };
+        self.count_memory(caller, false);
+        true
     }
 
     /// Whether the output has grown enough for [`Self::count_output`].
@@ -88,6 +110,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
                 return Err(Closed::Asked);
             }
             self.send_now().await?;
+            self.count_memory(caller, false);
         }
         Ok(())
     }
@@ -100,7 +123,7 @@ pub(super) fn is_held_back(caller: &Caller) -> bool {
 }
 
 fn memory_bound(caller: &Caller) -> usize {
-    caller.shared.clients.memory.bytes(caller.shared.config.load().limits.max_client_memory)
+    caller.shared.client_memory_bound()
 }
 
 #[cfg(test)]

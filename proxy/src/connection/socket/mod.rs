@@ -13,6 +13,7 @@ mod permit;
 mod waiting;
 
 use adapter::Reply;
+use adapter::read_memory::Reservation;
 use bytes::Bytes;
 pub(super) use exchange::Event;
 use raft::listener::Slot;
@@ -43,6 +44,12 @@ pub(crate) struct Socket<S> {
     running: Option<Running>,
     /// The size of the output at which memory is counted again.
     count_at: usize,
+    /// The size of the output when it was last counted.
+    counted: usize,
+    /// The memory of the read whose reply is added next.
+    pub(super) reservation: Option<Reservation>,
+    /// The output contains a large reply that had no reservation.
+    has_unreserved: bool,
     written: Written,
 }
 
@@ -63,6 +70,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             seat: ConnectionPermit::new(slot),
             running: None,
             count_at: 0,
+            counted: 0,
+            reservation: None,
+            has_unreserved: false,
             written: Written::default(),
         }
     }
@@ -112,8 +122,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         self.put_verbatim(caller, retryable.as_ref().unwrap_or(reply)).await
     }
 
+    /// Like `put`, but frees the reply before it waits for the client to read the encoded copy.
+    pub(super) async fn put_owned(&mut self, caller: &Caller, reply: Reply) -> Result<(), Closed> {
+        let retryable = if caller.session.answers() { caller.retryable(&reply)? } else { None };
+        self.add(caller, retryable.as_ref().unwrap_or(&reply)).await?;
+        drop(reply);
+        if self.end_reply(caller) { self.count_output(caller).await } else { Ok(()) }
+    }
+
     /// Like `put`, but ignores `listen.failure_replies`.
     pub(super) async fn put_verbatim(&mut self, caller: &Caller, reply: &Reply) -> Result<(), Closed> {
+        self.add(caller, reply).await?;
+        if self.end_reply(caller) { self.count_output(caller).await } else { Ok(()) }
+    }
+
+    async fn add(&mut self, caller: &Caller, reply: &Reply) -> Result<(), Closed> {
         if !caller.session.answers() {
             return Ok(());
         }
@@ -131,14 +154,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             if self.output.len() + size > most {
                 self.send_down_to(caller, most - size).await?;
             }
+            self.has_unreserved |= size > LARGE && self.reservation.is_none();
         }
         if is_slow_to_encode {
             adapter::blocking(|| self.answer(caller, reply));
         } else {
             self.answer(caller, reply);
-        }
-        if self.is_due_for_count() {
-            self.count_output(caller).await?;
         }
         Ok(())
     }

@@ -68,6 +68,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             return Err(Closed::Asked);
         }
         caller.refresh_user().await?;
+        self.reservation = None;
         self.count_memory(caller, false);
         let reads = self.parser.unparsed() < caller.shared.config.load().limits.query_buffer_bytes;
         let look = caller.client.look_at_unread();
@@ -76,7 +77,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
                 caller.client.asked().await;
                 return Ok(Event::Asked);
             }
-            self.exchange_once(&caller.client, reads, if reads { usize::MAX } else { 0 }).await
+            // A large output is counted again each time a part of it is sent.
+            let is_small = self.output.memory() <= LARGE;
+            let unsent = if reads && is_small { usize::MAX } else { self.output.len().saturating_sub(LARGE) };
+            self.exchange_once(&caller.client, reads, unsent).await
         };
         let event = match look {
             Some(look) => timeout_at(look.into(), wait).await.unwrap_or(Ok(Event::Asked))?,
@@ -99,6 +103,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             let next = unsent.max(self.output.len().saturating_sub(LARGE));
             let event = self.exchange(caller, false, next).await?;
             if event == Event::Asked && caller.client.directive() == Directive::Close {
+                return Err(Closed::Asked);
+            }
+            self.count_memory(caller, false);
+        }
+        Ok(())
+    }
+
+    /// Sends everything. Input is read meanwhile, because the client may send all of a pipeline before it reads.
+    pub(crate) async fn drain(&mut self, caller: &Caller) -> Result<(), Closed> {
+        let (most, mut is_open) = (caller.shared.config.load().limits.query_buffer_bytes, true);
+        self.count_memory(caller, false);
+        while !self.output.is_empty() {
+            let reads = is_open && self.parser.unparsed() < most && !is_held_back(caller);
+            is_open &=
+                self.exchange(caller, reads, self.output.len().saturating_sub(LARGE)).await? != Event::End;
+            if caller.client.directive() == Directive::Close {
                 return Err(Closed::Asked);
             }
             self.count_memory(caller, false);

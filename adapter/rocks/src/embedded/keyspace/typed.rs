@@ -355,6 +355,7 @@ impl<S: Reader> TypedKeyspace<S> {
     ) -> Outcome<Vec<u8>> {
         let Range { start, end } = bytes;
         self.source.check_bytes(end.saturating_sub(start))?;
+        adapter_api::read_memory::prepare(end.saturating_sub(start))?;
         let mut out = vec![0; end.saturating_sub(start) as usize];
         let numbers = start / schema::CHUNK..end.div_ceil(schema::CHUNK);
         let mut values = self.values(key);

@@ -5,10 +5,11 @@
 //! is applied, the real run fetches what it still lacks.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use adapter_api::error::Outcome;
+use adapter_api::read_memory::{Pool, Reservation};
 use adapter_api::{Batch, CommandBuffer, Speculating, blocking, slow_reads, version};
 use adapter_commands::command;
 use xxhash_rust::xxh3::xxh3_64;
@@ -32,6 +33,8 @@ const MAX_STALENESS: Duration = Duration::from_millis(10);
 const MAX_ATTEMPTS: u32 = 32;
 /// Larger writes get no dry run: they would be copied, and sent to every peer twice.
 const MAX_COMMAND_BYTES: usize = 2 << 20;
+/// The memory of concurrent dry runs. Beyond it, they end early. One alone has only the limits of its command.
+const MAX_SHARED_BYTES: usize = 128 << 20;
 
 /// Decides which writes get a dry run, and runs it.
 pub(crate) struct DryRuns {
@@ -40,12 +43,30 @@ pub(crate) struct DryRuns {
     started: Instant,
     rests_until: Vec<AtomicU64>,
     fresh_until: AtomicU64,
+    memory: Arc<SharedMemory>,
+}
+
+/// The bytes that dry runs have reserved. They also run for the clients of other nodes, and must not wait.
+#[derive(Default)]
+struct SharedMemory(AtomicUsize);
+
+impl Pool for SharedMemory {
+    fn grow(&self, from: usize, to: usize) -> bool {
+        let grown =
+            |all: usize| Some(all - from + to).filter(|grown| all == from || *grown <= MAX_SHARED_BYTES);
+        self.0.fetch_update(Relaxed, Relaxed, grown).is_ok()
+    }
+
+    fn release(&self, bytes: usize) {
+        self.0.fetch_sub(bytes, Relaxed);
+    }
 }
 
 impl DryRuns {
     pub(crate) fn new(fetcher: Fetcher) -> Arc<Self> {
         let rests_until = (0..BUCKETS).map(|_| AtomicU64::new(0)).collect();
-        Arc::new(Self { fetcher, started: Instant::now(), rests_until, fresh_until: AtomicU64::new(0) })
+        let (fresh_until, memory) = Default::default();
+        Arc::new(Self { fetcher, started: Instant::now(), rests_until, fresh_until, memory })
     }
 
     /// Makes the first dry run, which does not wait for Kiwi, and returns the remaining work.
@@ -79,7 +100,9 @@ impl DryRuns {
         }
         let dry_runs = Arc::clone(self);
         Some(Box::pin(async move {
-            dry_runs.fetcher.unless_hung(dry_runs.fetch(&batch, &mut context)).await;
+            let reservation = Reservation::new(Arc::clone(&dry_runs.memory) as _, 0, 0);
+            let fetch = dry_runs.fetcher.unless_hung(dry_runs.fetch(&batch, &mut context));
+            let _reserved = reservation.run(fetch).await;
             context.pin_fetched();
         }))
     }
@@ -188,5 +211,16 @@ mod tests {
         }
         assert_ne!(signature_of("EVAL one 0", 1), signature_of("EVAL other 0", 1));
         assert_eq!(signature_of("SORT k", MAX_COMMAND_BYTES / 4), None);
+    }
+
+    #[test]
+    fn only_a_single_dry_run_exceeds_the_shared_memory() {
+        let memory = SharedMemory::default();
+        assert!(memory.grow(0, 1) && memory.grow(1, 2 * MAX_SHARED_BYTES) && !memory.grow(0, 1));
+        memory.release(2 * MAX_SHARED_BYTES - 1);
+        assert_eq!(
+            [MAX_SHARED_BYTES, MAX_SHARED_BYTES - 1].map(|bytes| memory.grow(0, bytes)),
+            [false, true]
+        );
     }
 }

@@ -1,0 +1,159 @@
+//! Large replies and fetched values wait for their turn in `limits.max_client_memory`.
+
+use std::io::{Read, Write};
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use tests::ask::wait_for;
+use tests::cluster::Cluster;
+use tests::differential::resp::Frame;
+use tests::engine::{self, ALL_ON_KIWI, Engine};
+use tests::process;
+use tests::raw::{Client, encode};
+use tests::solo::Solo;
+
+const MIB: usize = 1 << 20;
+const LIMIT: (&str, &str) = ("limits.max_client_memory", "16MiB");
+/// More than a socket's buffers take.
+const VALUE: usize = 8 * MIB;
+/// The list has the size of the string.
+const ELEMENTS: usize = 1024;
+const CLIENTS: usize = 32;
+/// Half of what the replies take together.
+const MAX_GROWTH: usize = CLIENTS * VALUE / 2;
+
+/// A node with the string `k` and the list `l`, whose values are on its Kiwi if it has one.
+fn start(engine: Engine) -> Cluster {
+    // Writes fetch the uncached value one after the other, which takes an unoptimized build about the default timeout.
+    let timeout = ("raft.request_timeout", "60s");
+    let mut cluster = Cluster::prepare(&[engine], &[LIMIT, timeout, ALL_ON_KIWI[0], ALL_ON_KIWI[1]]);
+    // Freed pages go back to the kernel at once, so the resident size is what is in use.
+    cluster.nodes[0].environment.push(("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned()));
+    cluster.form();
+    let (mut client, element) = (cluster.client(0), vec![b'v'; VALUE / ELEMENTS]);
+    client.call_ok(&[b"SET", b"k", &vec![b'v'; VALUE]]);
+    client.call_ok(&[&[&b"RPUSH"[..], b"l"][..], &[&element[..]; ELEMENTS]].concat());
+    cluster.settle();
+    cluster
+}
+
+fn request(lines: &str) -> Vec<u8> {
+    lines
+        .split(';')
+        .flat_map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()))
+        .collect()
+}
+
+/// Sends the commands, and returns the size of their replies. Reads slowly until `slow_until`.
+fn reply_bytes(mut client: Client, lines: &str, slow_until: Instant) -> usize {
+    client.stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
+    client.stream.write_all(&request(&format!("{lines};QUIT"))).unwrap();
+    let (mut buffer, mut bytes) = (vec![0; MIB / 4], 0);
+    loop {
+        match client.stream.read(&mut buffer).unwrap() {
+            0 => return bytes,
+            read => bytes += read,
+        }
+        if Instant::now() < slow_until {
+            sleep(Duration::from_millis(50));
+        }
+    }
+}
+
+/// Many slow clients send the same commands. All get their replies, which have at least `least` bytes.
+fn assert_bounded(cluster: &Cluster, lines: &str, least: usize) {
+    let expected = reply_bytes(cluster.client(0), lines, Instant::now());
+    assert!(expected >= least, "{lines}: {expected}");
+    let memory = |name| process::memory(cluster.pid(0), name).unwrap() as usize;
+    // This resets the peak.
+    std::fs::write(format!("/proc/{}/clear_refs", cluster.pid(0)), "5").unwrap();
+    let (before, began) = (memory("VmRSS"), Instant::now());
+    scope(|scope| {
+        for client in (0..CLIENTS).map(|_| cluster.client(0)) {
+            let slow_until = began + Duration::from_secs(1);
+            scope.spawn(move || assert_eq!(reply_bytes(client, lines, slow_until), expected, "{lines}"));
+        }
+    });
+    let grown = memory("VmHWM").saturating_sub(before);
+    println!("{lines}: {} MiB in {:.1?}", grown / MIB, began.elapsed());
+    assert!(grown < MAX_GROWTH, "{lines}: {} MiB", grown / MIB);
+}
+
+#[test]
+#[ignore = "make test-all: load"]
+fn slow_clients_get_large_replies_in_turn() {
+    engine::on_each(|engine| {
+        let cluster = start(engine);
+        for lines in ["GET k", "LRANGE l 0 -1", "GETRANGE k 0 4194303;GETRANGE k 4194304 -1"] {
+            assert_bounded(&cluster, lines, VALUE);
+        }
+    });
+}
+
+#[test]
+#[ignore = "make test-all: load"]
+fn transactions_scripts_and_writes_get_large_replies_in_turn() {
+    engine::on_each(|engine| {
+        let cluster = start(engine);
+        for lines in ["MULTI;GET k;EXEC", "EVAL_RO return(redis.call('GET','k')) 0", "GETEX k PERSIST"] {
+            assert_bounded(&cluster, lines, VALUE);
+        }
+    });
+}
+
+#[test]
+#[ignore = "make test-all: load"]
+fn values_from_kiwi_count_even_if_the_reply_is_small() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = start(engine);
+        assert_eq!(cluster.client(0).ask("LPOS l other"), cluster.client(0).ask("GET missing"));
+        assert_bounded(&cluster, "LPOS l other", 0);
+    });
+}
+
+fn assert_is_value(reply: Frame) {
+    assert!(matches!(reply, Frame::Bulk(bytes) if bytes.len() == VALUE));
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn clients_that_do_not_read_are_disconnected_only_when_others_wait() {
+    let node = Solo::start(&[("limits.max_client_memory", "32MiB")]);
+    let mut other = node.client();
+    other.call_ok(&[b"SET", b"k", &vec![b'v'; VALUE]]);
+    let _deaf = [(1, "GET k"), (2, "GET k;BLPOP missing 0")].map(|(count, lines)| {
+        let mut client = node.client();
+        client.stream.write_all(&request(lines)).unwrap();
+        wait_for("the reply", || node.info("mem_clients_normal").parse::<usize>().unwrap() >= count * VALUE);
+        client
+    });
+    sleep(Duration::from_secs(6));
+    assert!(
+        matches!(other.call(&[b"GETRANGE", b"k", b"1", b"200000"]), Frame::Bulk(it) if it.len() == 200_000)
+    );
+    assert_eq!(node.info("evicted_clients"), "0");
+    // This needs all of the limit.
+    assert!(matches!(other.call(&[b"MGET", b"k", b"k"]), Frame::Array(values) if values.len() == 2));
+    assert_eq!(node.info("evicted_clients"), "2");
+    assert!(node.log().contains("it does not read its replies"), "{}", node.log());
+}
+
+#[test]
+fn a_pipeline_beyond_the_limit_may_be_sent_before_any_reply_is_read() {
+    let node = Solo::start(&[("limits.max_client_memory", "64MiB")]);
+    let (mut client, value) = (node.client(), vec![b'v'; VALUE]);
+    client.call_ok(&[b"SET", b"k", &value]);
+    client.stream.set_write_timeout(Some(tests::cluster::WAIT_TIMEOUT)).unwrap();
+    client.stream.write_all(&encode(&[b"GET", b"k"]).repeat(10)).unwrap();
+    client.send(&[b"ECHO", &value]);
+    (0..11).for_each(|_| assert_is_value(client.receive()));
+}
+
+#[test]
+fn a_read_may_exceed_the_limit_of_all_clients_but_not_its_own() {
+    let node = Solo::start(&[("limits.max_client_memory", "1MiB"), ("limits.command_memory", "16MiB")]);
+    let mut client = node.client();
+    client.ask(&format!("SETRANGE k {} v", VALUE - 1));
+    assert_is_value(client.call(&[b"GET", b"k"]));
+    assert!(client.ask("MGET k k k").contains(adapter::usage::MEMORY_EXCEEDED));
+}
