@@ -20,6 +20,8 @@ pub const CURRENT: u16 = 8;
 pub const WITH_SINGLE_METER: u16 = 8;
 /// A scope can say that its commands were deferred before.
 pub const WITH_KEPT_PLACES: u16 = 8;
+/// Scripts can iterate over tables with objects as keys, and a large Lua heap counts as memory of the command.
+pub const WITH_OBJECT_KEYS: u16 = 8;
 /// The picks of `SPOP` with a count are independent of each other.
 pub const WITH_INDEPENDENT_POPS: u16 = 8;
 /// A write is charged for the records and pages that it rewrites, whatever its command.

@@ -105,6 +105,16 @@ impl Guarded {
         (!self.quarantine.is_active() && !self.watermark.is_storage_behind()).then_some(epoch)
     }
 
+    /// Whether the leader answers this node's reads, because of a [dispute](crate::apply::dispute).
+    fn defers_to_leader(&self) -> bool {
+        self.quarantine.dispute.is_open() && self.leadership.look(|own, leader| leader != Some(own.id))
+    }
+
+    /// The epoch, if the storage may answer this node's own clients.
+    fn begin_read(&self) -> Option<u64> {
+        self.begin_local().filter(|_| !self.defers_to_leader())
+    }
+
     fn is_valid(&self, epoch: u64, outcomes: &[ReadOutcome]) -> bool {
         let is_corrupt = outcomes.iter().any(|outcome| outcome.reply.is_error()) && self.check();
         !is_corrupt && epoch == self.quarantine.epoch()
@@ -130,7 +140,7 @@ impl Guarded {
         // A corrupt storage still has most keys. The users are needed to let an operator log in.
         let (epoch, count) = (self.quarantine.epoch(), calls.len());
         let is_current = !self.quarantine.is_suspended() && !self.watermark.is_storage_behind();
-        if is_current || matches!(&calls[..], [call] if call.args == [acl::ALL]) {
+        if is_current && !self.defers_to_leader() || matches!(&calls[..], [call] if call.args == [acl::ALL]) {
             let outcomes = self.read_local(calls, now_ms).await;
             if epoch == self.quarantine.epoch() {
                 return outcomes;
@@ -141,7 +151,11 @@ impl Guarded {
 
     async fn ask_peers(&self, calls: &[ReadCall], now_ms: u64) -> Option<Vec<ReadOutcome>> {
         let request = Request::Read(Forwarded::new(self.watermark.index(), calls, now_ms));
-        let (peers, _) = self.quarantine.sources(self.leadership.others());
+        let peers = if self.defers_to_leader() {
+            Vec::from_iter(self.leadership.leader())
+        } else {
+            self.quarantine.sources(self.leadership.others()).0
+        };
         let (timeout, first) =
             (self.config.load().raft.request_timeout, self.preferred.load(Ordering::Relaxed));
         for position in (0..peers.len()).map(|offset| (first + offset) % peers.len()) {
@@ -165,7 +179,7 @@ impl Guarded {
 #[async_trait]
 impl Adapter for Guarded {
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        if let Some(epoch) = self.begin_local() {
+        if let Some(epoch) = self.begin_read() {
             let outcome = self.storage.read(database, args.clone(), now_ms).await;
             if self.is_valid(epoch, std::slice::from_ref(&outcome)) {
                 return outcome;
@@ -176,14 +190,14 @@ impl Adapter for Guarded {
     }
 
     fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
-        let epoch = self.begin_local()?;
+        let epoch = self.begin_read()?;
         self.storage
             .read_now(database, args, now_ms)
             .filter(|outcome| self.is_valid(epoch, std::slice::from_ref(outcome)))
     }
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        if let Some(epoch) = self.begin_local() {
+        if let Some(epoch) = self.begin_read() {
             let outcomes = self.storage.read_together(calls.clone(), now_ms).await;
             if self.is_valid(epoch, &outcomes) {
                 return outcomes;
