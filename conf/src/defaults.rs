@@ -135,7 +135,7 @@ impl Default for Limits {
             command_memory: 640 * MIB as u64,
             command_work: 100_000_000,
             script_instructions: 400_000_000,
-            script_memory: 64 * MIB,
+            script_memory: 256 * MIB,
             max_clients: 10_000,
             max_bulk_bytes: 512 * MIB,
             max_args: 1024 * 1024,

@@ -47,7 +47,9 @@ impl From<CostModel> for Api {
     fn from(prices: CostModel) -> Self {
         match prices {
             CostModel::Legacy => Self::Legacy,
-            CostModel::Current | CostModel::WithoutArrayMetatable => Self::Current,
+            CostModel::Current | CostModel::WithoutObjectKeys | CostModel::WithoutArrayMetatable => {
+                Self::Current
+            }
         }
     }
 }

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use mlua::{Lua, Table, Value};
+use mlua::{Lua, RegistryKey, Table, Value};
 use smallvec::SmallVec;
 
 use crate::args::{as_number, as_text, type_name};
 use crate::run::Run;
-use crate::{Reply, number};
+use crate::{Reply, legacy, number};
 
 /// The maximum nesting of a script's reply. Redis allows a few thousand levels, until Lua's stack is full, but code
 /// that traverses a reply uses native stack for each level.
@@ -177,7 +177,7 @@ enum ValueStart {
 /// The reply for what a script returns.
 pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Reply> {
     let mut open: SmallVec<[Open; 4]> = SmallVec::new();
-    let mut begun = begin(run, value, 0)?;
+    let mut begun = begin(lua, run, value, 0)?;
     // A table may be referenced many times and is copied each time, so the total size is checked.
     let mut size = 0;
     loop {
@@ -199,7 +199,7 @@ pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Repl
                 inner.add(reply);
             }
             match inner.next(lua)? {
-                Some(value) => break begin(run, &value, open.len())?,
+                Some(value) => break begin(lua, run, &value, open.len())?,
                 None => whole = open.pop().map(Open::close),
             }
         };
@@ -247,7 +247,7 @@ impl Open {
     }
 }
 
-fn begin(run: &Run, value: &Value, depth: usize) -> mlua::Result<ValueStart> {
+fn begin(lua: &Lua, run: &Run, value: &Value, depth: usize) -> mlua::Result<ValueStart> {
     run.charge(VALUE)?;
     if depth > MAX_DEPTH {
         return Ok(ValueStart::Whole(Reply::error("ERR reached lua stack limit")));
@@ -261,12 +261,12 @@ fn begin(run: &Run, value: &Value, depth: usize) -> mlua::Result<ValueStart> {
         Value::Boolean(true) => Reply::Integer(1),
         Value::Integer(n) => Reply::Integer(*n),
         Value::Number(n) => Reply::Integer(number::truncate(*n)),
-        Value::Table(table) => return begin_table(run, table),
+        Value::Table(table) => return begin_table(lua, run, table),
         _ => Reply::Null,
     }))
 }
 
-fn begin_table(run: &Run, table: &Table) -> mlua::Result<ValueStart> {
+fn begin_table(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<ValueStart> {
     run.charge(TABLE)?;
     if let Value::String(text) = table.raw_get("err")? {
         return Ok(ValueStart::Whole(error_reply(&text.as_bytes())));
@@ -287,11 +287,11 @@ fn begin_table(run: &Run, table: &Table) -> mlua::Result<ValueStart> {
         return Ok(ValueStart::Whole(Reply::Verbatim(text.as_bytes().to_vec().into())));
     }
     if let Value::Table(entries) = table.raw_get("map")? {
-        let keys = ordered(run, &entries)?.into_iter();
+        let keys = ordered(lua, run, &entries)?.into_iter();
         return Ok(ValueStart::Open(Open::Map { table: entries, keys, value: None, flat: Vec::new() }));
     }
     if let Value::Table(members) = table.raw_get("set")? {
-        let keys = ordered(run, &members)?.into_iter();
+        let keys = ordered(lua, run, &members)?.into_iter();
         return Ok(ValueStart::Open(Open::Set { keys, items: Vec::new() }));
     }
     Ok(ValueStart::Open(Open::List { table: table.clone(), items: Vec::new() }))
@@ -302,8 +302,8 @@ pub(crate) enum Key {
     Text(Vec<u8>),
     Number(f64),
     Boolean(bool),
-    /// An object; the name of its type.
-    Object(&'static str),
+    /// The name of its type, and the object unless the cost model is older.
+    Object(&'static str, Option<RegistryKey>),
 }
 
 impl Key {
@@ -312,13 +312,14 @@ impl Key {
             Self::Text(text) => Value::String(lua.create_string(text)?),
             Self::Number(n) => Value::Number(*n),
             Self::Boolean(b) => Value::Boolean(*b),
-            Self::Object(_) => Value::Nil,
+            Self::Object(_, Some(object)) => lua.registry_value(object)?,
+            Self::Object(_, None) => Value::Nil,
         })
     }
 }
 
 /// The keys of a table in Lua's order.
-pub(crate) fn keys(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
+pub(crate) fn keys(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
     let mut keys = Vec::new();
     for entry in table.pairs::<Value, Value>() {
         run.charge(60)?;
@@ -329,25 +330,26 @@ pub(crate) fn keys(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
                 Key::Text(text.as_bytes().to_vec())
             }
             Value::Boolean(b) => Key::Boolean(*b),
-            other => as_number(other).map_or(Key::Object(type_name(other)), Key::Number),
+            other => match as_number(other) {
+                Some(n) => Key::Number(n),
+                None => {
+                    let object = run.is_current().then(|| lua.create_registry_value(other));
+                    Key::Object(type_name(other), object.transpose()?)
+                }
+            },
         });
     }
     Ok(keys)
 }
 
-/// The keys of a table, in an order that is the same on every node. Fails if a key is an object, because objects are
-/// hashed by address.
-pub(crate) fn ordered(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
-    let keys = keys(run, table)?;
-    if keys.iter().any(|key| matches!(key, Key::Object(_))) {
-        return Err(mlua::Error::RuntimeError(UNORDERED.to_owned()));
+/// The keys of a table, for a caller that converts each of them.
+pub(crate) fn ordered(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
+    let keys = keys(lua, run, table)?;
+    if !run.is_current() && keys.iter().any(|key| matches!(key, Key::Object(..))) {
+        return Err(mlua::Error::RuntimeError(legacy::UNORDERED.to_owned()));
     }
     Ok(keys)
 }
-
-/// The error for iterating over a table with objects as keys.
-pub(crate) const UNORDERED: &str = "a table with tables, functions or coroutines as keys has no order that is the \
-                                    same on every node";
 
 /// Converts an error raised by a script, as returned by the error handler, into a reply.
 pub(crate) fn raised_reply(value: &Value, name: &str) -> Reply {

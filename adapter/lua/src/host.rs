@@ -14,6 +14,11 @@ pub trait Host {
         0
     }
 
+    /// Reports how much memory the script now holds beyond the first 64 MiB, in steps of 1 MiB.
+    fn hold(&mut self, _bytes: usize) -> Result<(), Aborted> {
+        Ok(())
+    }
+
     /// Whether the user of the script may run the command (`redis.acl_check_cmd`); `None` if there is no such
     /// command.
     fn may_call(&mut self, args: &[&[u8]]) -> Option<bool>;

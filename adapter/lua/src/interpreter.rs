@@ -15,8 +15,7 @@ use crate::{
     meters, random,
 };
 
-/// Limits of the compiled code cache: entries and source bytes. Lua interns strings, so cached constants reduce what a
-/// script allocates; the cache must stay too small to trigger a collection in [`Run`](crate::run::Run).
+/// Limits of the compiled code cache: entries and source bytes. [`Limits::warm_heap`] bounds it too.
 const MAX_CHUNKS: usize = 512;
 const MAX_SOURCES: usize = 8 << 20;
 /// The bytes of garbage that are worth a collection. With more, it would have left the CPU's caches when it is reused.
@@ -63,7 +62,7 @@ pub struct Interpreter {
     instructions_used: u64,
     limits: Limits,
     /// A warm state for each of the [`CostModel`], once it is needed.
-    warm: [Option<Warm>; 3],
+    warm: [Option<Warm>; 4],
 }
 
 struct Warm {
@@ -101,7 +100,7 @@ enum Called<'a> {
 impl Interpreter {
     /// An interpreter with an empty cache.
     pub fn new(limits: Limits) -> Result<Self, Failed> {
-        let mut interpreter = Self { instructions_used: 0, limits, warm: [None, None, None] };
+        let mut interpreter = Self { instructions_used: 0, limits, warm: Default::default() };
         interpreter.warm()?;
         Ok(interpreter)
     }
@@ -184,7 +183,7 @@ impl Interpreter {
 
     /// Forgets the warm state and everything compiled (SCRIPT FLUSH, FUNCTION FLUSH).
     pub fn reset(&mut self) -> Result<(), Failed> {
-        self.warm = [None, None, None];
+        self.warm = Default::default();
         self.warm().map(|_| ())
     }
 
@@ -287,7 +286,7 @@ impl Warm {
         let chunk = self.compile(called, limits)?;
         let code = match limits.prices {
             CostModel::Legacy => Code::Chunk(chunk),
-            CostModel::Current | CostModel::WithoutArrayMetatable => self.prepare(called, &chunk)?,
+            _ => self.prepare(called, &chunk)?,
         };
         let source = called.source().len();
         self.make_space(source);
@@ -358,6 +357,9 @@ impl Warm {
         host: &mut dyn Host,
     ) -> Result<Reply, Failed> {
         let code = self.code(called, limits)?;
+        if !fresh && !self.shrink_to(limits.warm_heap())? {
+            return Err(Failed::NeedsRoom);
+        }
         let random = random::begin(host.seed());
         self.limited(limits, fresh, |sandbox| {
             sandbox.run.random.set(random);
@@ -409,13 +411,30 @@ impl Warm {
 
     /// Collects garbage once the heap has both doubled and grown by [`MIN_GARBAGE`].
     fn collect(&mut self) -> Result<(), Failed> {
+        let is_due = self.sandbox.lua.used_memory() > self.live + MIN_GARBAGE.max(self.live);
+        if is_due { self.collect_now() } else { Ok(()) }
+    }
+
+    fn collect_now(&mut self) -> Result<(), Failed> {
         let lua = &self.sandbox.lua;
-        if lua.used_memory() > self.live + MIN_GARBAGE.max(self.live) {
-            lua.gc_collect()?;
-            lua.gc_stop();
-            self.live = lua.used_memory();
-        }
+        lua.gc_collect()?;
+        lua.gc_stop();
+        self.live = lua.used_memory();
         Ok(())
+    }
+
+    /// Frees garbage, and the cached code if that leaves little space. Returns whether the heap is within `limit`.
+    fn shrink_to(&mut self, limit: usize) -> Result<bool, Failed> {
+        if self.sandbox.lua.used_memory() <= limit {
+            return Ok(true);
+        }
+        self.collect_now()?;
+        if self.live > limit / 4 * 3 {
+            self.chunks.clear();
+            self.sources = 0;
+            self.collect_now()?;
+        }
+        Ok(self.live <= limit)
     }
 }
 

@@ -222,7 +222,7 @@ impl Encoder<'_> {
                 return Ok(());
             }
             Key::Boolean(_) => "boolean",
-            Key::Object(kind) => kind,
+            Key::Object(kind, _) => kind,
         };
         Err(self.fail(kind, BAD_KEY))
     }
@@ -306,10 +306,10 @@ impl Encoder<'_> {
             self.open.push(Open::Array { table: table.clone(), at: 0, length: table.raw_len() as i64 });
             return Ok(());
         }
-        let keys = convert::keys(self.args.run, table)?;
-        // The order of object keys depends on addresses, so fail up front with a deterministic error.
+        let keys = convert::keys(self.args.lua, self.args.run, table)?;
+        // Fail up front, because the order of objects differs between nodes of earlier releases.
         let object =
-            keys.iter().filter_map(|key| if let Key::Object(kind) = key { Some(*kind) } else { None });
+            keys.iter().filter_map(|key| if let Key::Object(kind, _) = key { Some(*kind) } else { None });
         if let Some(kind) = object.min() {
             return Err(self.fail(kind, BAD_KEY));
         }

@@ -1,13 +1,23 @@
-//! The prices of [`CostModel::Legacy`](crate::CostModel::Legacy): those of scripts before cluster version 5, and of
-//! [loading](crate::Limits::LOAD) a library.
+//! The older [cost models](CostModel). [`CostModel::Legacy`] is that of scripts before cluster version 5, and of
+//! [loading](Limits::LOAD) a library.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
-use mlua::{MultiValue, Value};
+use mlua::{Lua, MultiValue, Table, Value};
 
 use crate::args::{Args, one};
 use crate::pattern::Matcher;
+use crate::run::Run;
 use crate::text::{captures, nothing, search};
+use crate::{CostModel, Limits};
+
+/// Takes the place of `keys.lua` before cluster version 8.
+pub(crate) const KEYS: &str = include_str!("legacy_keys.lua");
+/// The error for iterating over a table with objects as keys, before cluster version 8.
+pub(crate) const UNORDERED: &str = "a table with tables, functions or coroutines as keys has no order that is the \
+                                    same on every node";
+/// The cost of inspecting a metatable before a collection.
+const METATABLE: u64 = 100;
 
 /// What a call of a library function costs, in instructions.
 pub(crate) const CALL: u64 = 60;
@@ -53,6 +63,61 @@ pub(crate) fn string_in(grown: usize) -> usize {
     if is_table { 0 } else { grown }
 }
 
+/// The growth of the heap at which a run first collects garbage, under an older cost model.
+pub(crate) fn first_collection(limits: &Limits) -> Option<usize> {
+    match limits.prices {
+        CostModel::Current => None,
+        CostModel::Legacy => Some(limits.memory / 4),
+        _ => Some((limits.memory / 4).max(limits.uncharged())),
+    }
+}
+
+/// A script's metatables, so that weak references can be disabled during collections before cluster version 8.
+///
+/// They are the keys of a table. During a collection, the value holds the metatable's `__mode`.
+#[derive(Default)]
+pub(crate) struct Metatables(RefCell<Option<Table>>);
+
+impl Metatables {
+    pub(crate) fn clear(&self) {
+        self.0.take();
+    }
+
+    pub(crate) fn add(&self, lua: &Lua, metatable: &Table) -> mlua::Result<()> {
+        let mut metatables = self.0.borrow_mut();
+        let known = match &mut *metatables {
+            Some(known) => known,
+            none => none.insert(lua.create_table()?),
+        };
+        known.raw_set(metatable, true)
+    }
+
+    /// The key `__mode` stays, which preserves iteration order.
+    pub(crate) fn disable_modes(&self, run: &Run) -> mlua::Result<()> {
+        let Some(known) = &*self.0.borrow() else { return Ok(()) };
+        known.for_each(|metatable: Table, _: Value| {
+            run.charge(METATABLE)?;
+            let mode: Value = metatable.raw_get("__mode")?;
+            if !matches!(mode, Value::String(_)) {
+                return Ok(());
+            }
+            metatable.raw_set("__mode", false)?;
+            known.raw_set(metatable, mode)
+        })
+    }
+
+    pub(crate) fn restore_modes(&self) -> mlua::Result<()> {
+        let Some(known) = &*self.0.borrow() else { return Ok(()) };
+        known.for_each(|metatable: Table, mode: Value| {
+            if !matches!(mode, Value::String(_)) {
+                return Ok(());
+            }
+            metatable.raw_set("__mode", mode)?;
+            known.raw_set(metatable, true)
+        })
+    }
+}
+
 /// `string.gmatch`, which copies its subject.
 pub(crate) fn gmatch(args: &Args<'_>) -> mlua::Result<MultiValue> {
     let (subject, pattern) = (args.text(1)?.to_vec(), args.text(2)?.to_vec());
@@ -60,7 +125,7 @@ pub(crate) fn gmatch(args: &Args<'_>) -> mlua::Result<MultiValue> {
     let strings = (args.lua.create_string(&subject)?, args.lua.create_string(&pattern)?);
     let at = Cell::new(0);
     let next = args.lua.create_function(move |lua, ()| {
-        let Some(run) = lua.app_data_ref::<std::rc::Rc<crate::run::Run>>() else { return Ok(nothing()) };
+        let Some(run) = lua.app_data_ref::<std::rc::Rc<Run>>() else { return Ok(nothing()) };
         run.charge_call()?;
         let args = Args::new(lua, &run, &[]);
         let (subject, pattern) = (strings.0.as_bytes(), strings.1.as_bytes());

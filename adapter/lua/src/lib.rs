@@ -8,7 +8,7 @@
 //! the script's commands. `sandbox` builds the script's environment, and `prelude.lua` is the part of it that calls
 //! back into scripts. `run` does the accounting. `text`, `json`, `msgpack`, `pack` and `bits` reimplement the libraries
 //! so that their work is metered. `bytecode` inserts calls to `meters` around the instructions whose time depends on
-//! their operands.
+//! their operands. `deterministic.h` removes the dependence on addresses from Lua itself.
 //!
 //! A script first runs in a warm Lua state, which is reused across scripts and allows only a little memory growth.
 //! Beyond that, the run fails with [`Failed::NeedsRoom`]. The caller then rolls back its effects and runs it again in a

@@ -26,7 +26,9 @@ pub enum CostModel {
     /// Long strings and lists are charged for by the operations that use them.
     #[default]
     Current,
-    /// The same prices, in a sandbox whose `cjson` has no array metatable.
+    /// The same prices, in a sandbox that cannot iterate over objects as keys, and that charges for allocation earlier.
+    WithoutObjectKeys,
+    /// Like the former, and `cjson` has no array metatable.
     WithoutArrayMetatable,
 }
 
@@ -39,6 +41,25 @@ impl Limits {
         source: 64 << 10,
         prices: CostModel::Legacy,
     };
+
+    /// The bytes that a run allocates before it pays for allocation or collects garbage.
+    pub(crate) fn uncharged(&self) -> usize {
+        match self.prices {
+            CostModel::Current => (self.memory / 4).clamp(5 * self.room / 2, 16 * self.room),
+            _ => 2 * self.room,
+        }
+    }
+
+    /// The largest heap with which the warm state may begin a run.
+    ///
+    /// A run there reuses interned strings and grown stacks. A fresh state must be able to allocate all of them
+    /// [uncharged](Self::uncharged), or nodes would count differently. Its stacks can be twice as large.
+    pub(crate) fn warm_heap(&self) -> usize {
+        match self.prices {
+            CostModel::Current => self.uncharged() / 2 - self.room,
+            _ => usize::MAX,
+        }
+    }
 }
 
 impl Default for Limits {
@@ -57,4 +78,14 @@ pub enum Limit {
     /// Too much memory.
     #[error("ERR script used too much memory and was stopped; nothing of it was kept")]
     Memory,
+}
+
+impl Limit {
+    /// The option that sets this limit.
+    pub fn option(self) -> &'static str {
+        match self {
+            Self::Instructions => "limits.script_instructions",
+            Self::Memory => "limits.script_memory",
+        }
+    }
 }

@@ -72,7 +72,7 @@ fn header(into: &mut Vec<u8>, length: usize, kinds: &[(usize, u8)]) {
 }
 
 fn encode_table(args: &Args<'_>, table: &Table, level: usize, into: &mut Vec<u8>) -> mlua::Result<()> {
-    let keys = ordered(args.run, table)?;
+    let keys = ordered(args.lua, args.run, table)?;
     if is_array(&keys) {
         let length = table.raw_len();
         header(into, length, &[(15, 0x90), (0xffff, 0xdc), (usize::MAX, 0xdd)]);

@@ -8,7 +8,7 @@ local type, error, next, select, rawget = stock.type, stock.error, stock.next, s
 local pcall, xpcall, tostring, getmetatable = stock.pcall, stock.xpcall, stock.tostring, stock.getmetatable
 local tonumber, unpack = stock.tonumber, stock.unpack
 local create, resume, sub, concat = stock.coroutine.create, stock.coroutine.resume, stock.string.sub, native.concat
-local real, address_key = {}, {table = true, ['function'] = true, thread = true}
+local real = {}
 local lib = {}
 
 -- An empty table before `of`, which scripts can read and not change.
@@ -108,17 +108,6 @@ function lib.getmetatable(...)
   return getmetatable(value)
 end
 
--- A walk is the same on every node unless a key is hashed by its address. The keys in their order, and their count.
-local function ordered_keys(table)
-  local keys, count = {}, 0
-  for key in next, table do
-    if address_key[type(key)] then error(unordered_text, 3) end
-    count = count + 1
-    keys[count] = key
-  end
-  return keys, count
-end
-
 local function need_table(table, name, count)
   if type(table) ~= 'table' then
     local got = count == 0 and 'no value' or type(table)
@@ -126,19 +115,7 @@ local function need_table(table, name, count)
   end
 end
 
-local checked
-function lib.next(...)
-  local table, key = ...
-  need_table(table, 'next', select('#', ...))
-  table = real[table] or table
-  if key == nil or table ~= checked then
-    ordered_keys(table)
-    checked = table
-  end
-  local following, value = next(table, key)
-  if address_key[type(following)] then error(unordered_text, 2) end
-  return following, value
-end
+--[[keys.lua]]
 
 -- Goes by the keys that the table had, whatever the loop adds to it. A script can take the function out of the loop
 -- and use it as `next`.

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 
 use mlua::{Function, Lua, Table, Value};
 
+use crate::host::HOST;
 use crate::json::Config;
 use crate::meters::Meters;
 use crate::{CostModel, Limit, Limits, legacy};
@@ -25,8 +26,10 @@ pub(crate) const LONG_STRING: usize = 1024;
 /// Bytes of Lua memory per charged instruction: for allocating and freeing them, and for surviving a collection.
 const BYTES_ALLOCATED: u64 = 3;
 const BYTES_COLLECTED: u64 = 4;
-/// The cost of inspecting a metatable before a collection.
-const METATABLE: u64 = 100;
+
+/// The memory that a script has to itself. The rest is [reported](crate::Host::hold), in multiples of [`HELD_STEP`].
+pub(crate) const OWN_MEMORY: usize = 64 << 20;
+pub(crate) const HELD_STEP: usize = 1 << 20;
 
 /// The maximum preallocated capacity of a list.
 pub(crate) const MAX_RESERVED: usize = 1 << 14;
@@ -93,10 +96,14 @@ pub(crate) struct Run {
     seen: Cell<usize>,
     allocated: Cell<usize>,
     free_bytes: Cell<usize>,
+    uncharged: Cell<usize>,
+    /// The bytes of the heap beyond [`OWN_MEMORY`], at the last check.
+    excess: Cell<usize>,
+    /// The bytes that the host knows to be held.
+    held: Cell<usize>,
     surcharge: legacy::Surcharge,
     nesting: Cell<u32>,
-    /// The script's metatables, as keys. During a collection, the value holds the metatable's `__mode`.
-    metatables: RefCell<Option<Table>>,
+    metatables: legacy::Metatables,
     sent: Cell<usize>,
     most_sent: Cell<usize>,
 }
@@ -110,8 +117,12 @@ impl Run {
         self.prices == CostModel::Legacy
     }
 
-    pub(crate) fn has_array_metatable(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         self.prices == CostModel::Current
+    }
+
+    pub(crate) fn has_array_metatable(&self) -> bool {
+        matches!(self.prices, CostModel::Current | CostModel::WithoutObjectKeys)
     }
 
     /// Starts a run. `base`: bytes that Lua uses now.
@@ -129,8 +140,10 @@ impl Run {
         self.base.set(base);
         self.memory.set(if fresh { limits.memory } else { limits.room });
         // A run that fits the warm state must not pay for a collection in a fresh one.
-        let least = if self.is_legacy() { 0 } else { 2 * limits.room };
-        self.collect_at.set(base + (limits.memory / 4).max(least));
+        self.collect_at.set(base + legacy::first_collection(limits).unwrap_or(limits.uncharged()));
+        self.uncharged.set(limits.uncharged());
+        self.excess.set(0);
+        self.held.set(0);
         self.seen.set(base);
         self.allocated.set(0);
         self.free_bytes.set(2 * limits.room);
@@ -157,7 +170,7 @@ impl Run {
     pub(crate) fn clear(&self) {
         self.thrown.borrow_mut().take();
         self.addresses.borrow_mut().take();
-        self.metatables.borrow_mut().take();
+        self.metatables.clear();
         self.addressed.set(0);
         self.loading.borrow_mut().take();
     }
@@ -231,11 +244,25 @@ impl Run {
 
     /// Ends the run if Lua uses more memory than it may. Under legacy prices the allocator does that.
     pub(crate) fn check_memory(&self, lua: &Lua) -> mlua::Result<()> {
-        if self.is_legacy() || lua.used_memory() <= self.ceiling() {
-            Ok(())
-        } else {
-            Err(self.out_of_memory())
+        let used = lua.used_memory();
+        if !self.is_legacy() && used > self.ceiling() {
+            return Err(self.out_of_memory());
         }
+        self.report_heap(used)
+    }
+
+    fn report_heap(&self, used: usize) -> mlua::Result<()> {
+        self.excess.set(used.saturating_sub(self.base.get() + OWN_MEMORY));
+        self.report(self.excess.get())
+    }
+
+    /// Tells the host how much is held beyond [`OWN_MEMORY`], if that has changed.
+    fn report(&self, bytes: usize) -> mlua::Result<()> {
+        let bytes = bytes - bytes % HELD_STEP;
+        if self.held.replace(bytes) == bytes || !self.is_current() {
+            return Ok(());
+        }
+        HOST.with(|host| host.hold(bytes)).map_err(|_| self.kill(Termination::Aborted))
     }
 
     /// Counts bytes that are read and not kept. Legacy prices cover them by the longest string.
@@ -304,14 +331,16 @@ impl Run {
 
     /// Terminates the run if `bytes` exceeds its memory limit. The caller charges for the bytes.
     pub(crate) fn check_fits(&self, bytes: usize) -> mlua::Result<()> {
-        if bytes > self.memory.get() { Err(self.out_of_memory()) } else { Ok(()) }
+        if bytes > self.memory.get() {
+            return Err(self.out_of_memory());
+        }
+        // A result is built outside the heap, and then copied.
+        self.report(self.excess.get() + 2 * bytes.saturating_sub(OWN_MEMORY))
     }
 
     /// Checks and charges for a string before it is allocated.
     pub(crate) fn check_size(&self, bytes: usize) -> mlua::Result<()> {
-        if bytes > self.memory.get() {
-            return Err(self.out_of_memory());
-        }
+        self.check_fits(bytes)?;
         self.charge_bytes(bytes)
     }
 
@@ -345,67 +374,37 @@ impl Run {
         }
         let unpaid = grown.saturating_sub(paid);
         self.structure.set(self.structure.get().saturating_add(unpaid));
-        if allocated > free {
+        if allocated > self.uncharged.get() {
             self.charge(
                 unpaid as u64 / if self.is_legacy() { legacy::BYTES_ALLOCATED } else { BYTES_ALLOCATED },
             )?;
         }
-        if now > self.collect_at.get() { self.collect(lua) } else { Ok(()) }
+        if now > self.collect_at.get() {
+            self.collect(lua)?;
+        }
+        self.report_heap(self.seen.get())
     }
 
     fn collect(&self, lua: &Lua) -> mlua::Result<()> {
-        self.hold_modes()?;
+        self.metatables.disable_modes(self)?;
         lua.gc_collect()?;
-        self.give_back_modes()?;
+        self.metatables.restore_modes()?;
         // A full collection starts the automatic one again.
         lua.gc_stop();
         let live = lua.used_memory();
         let walked = if self.is_legacy() { live } else { live.min(self.structure.get()) };
         self.charge(walked as u64 / BYTES_COLLECTED)?;
         self.seen.set(live);
-        self.collect_at.set((live + self.ceiling()) / 2);
+        // A high limit is no reason to keep much garbage.
+        let most = if self.is_current() { live + live.max(self.uncharged.get()) } else { usize::MAX };
+        self.collect_at.set(((live + self.ceiling()) / 2).min(most));
         Ok(())
     }
 
-    /// Records a metatable, so that weak references can be disabled during collections, whose timing differs between
-    /// nodes. Only a fresh state collects while a script runs.
+    /// Notes that the script uses a table as a metatable.
     pub(crate) fn remember(&self, lua: &Lua, metatable: &Table) -> mlua::Result<()> {
-        if !self.fresh.get() {
-            return Ok(());
-        }
-        let mut metatables = self.metatables.borrow_mut();
-        let known = match &mut *metatables {
-            Some(known) => known,
-            none => none.insert(lua.create_table()?),
-        };
-        known.raw_set(metatable, true)
-    }
-
-    /// Disables `__mode` in the recorded metatables. The key stays, which preserves iteration order.
-    fn hold_modes(&self) -> mlua::Result<()> {
-        let metatables = self.metatables.borrow();
-        let Some(known) = &*metatables else { return Ok(()) };
-        known.for_each(|metatable: Table, _: Value| {
-            self.charge(METATABLE)?;
-            let mode: Value = metatable.raw_get("__mode")?;
-            if !matches!(mode, Value::String(_)) {
-                return Ok(());
-            }
-            metatable.raw_set("__mode", false)?;
-            known.raw_set(metatable, mode)
-        })
-    }
-
-    fn give_back_modes(&self) -> mlua::Result<()> {
-        let metatables = self.metatables.borrow();
-        let Some(known) = &*metatables else { return Ok(()) };
-        known.for_each(|metatable: Table, mode: Value| {
-            if !matches!(mode, Value::String(_)) {
-                return Ok(());
-            }
-            metatable.raw_set("__mode", mode)?;
-            known.raw_set(metatable, true)
-        })
+        // Only a fresh state collects while a script runs.
+        if self.fresh.get() && !self.is_current() { self.metatables.add(lua, metatable) } else { Ok(()) }
     }
 
     /// An error with this Lua value.

@@ -12,7 +12,7 @@ use crate::args::{Args, one, type_name};
 use crate::bytecode::Chunk;
 use crate::meters::{self, Meters};
 use crate::run::{PRELUDE, Run, TICK, without_prelude};
-use crate::{Api, CostModel, api, bits, convert, json, msgpack, pack, random, tables, text};
+use crate::{Api, CostModel, api, bits, json, legacy, msgpack, pack, random, tables, text};
 
 /// A library function.
 pub(crate) type Native = fn(&Args<'_>) -> mlua::Result<MultiValue>;
@@ -70,7 +70,7 @@ impl Sandbox {
         }
     }
 
-    /// Installs the hook that counts instructions.
+    /// Installs the hook that counts instructions. That also restarts the serial numbers of objects.
     pub(crate) fn set_hook(&self) -> mlua::Result<()> {
         let run = self.run.clone();
         self.lua.set_global_hook(HookTriggers::new().every_nth_instruction(TICK as u32), move |lua, _| {
@@ -117,6 +117,10 @@ impl Builder {
         let entry = prelude.get("entry")?;
         let xpcall = self.stock.get("xpcall")?;
         let handler = self.handler()?;
+        if self.run.is_current() {
+            // From now on, collections change no table: see `deterministic.h`.
+            self.stock.get::<Function>("collectgarbage")?.call::<()>(("setstepmul", 0))?;
+        }
         self.lua.gc_collect()?;
         self.lua.gc_stop();
         let Self { lua, run, .. } = self;
@@ -192,8 +196,10 @@ impl Builder {
     }
 
     fn prelude(&self, native: &Table) -> mlua::Result<Table> {
-        let prelude = self.lua.load(include_str!("prelude.lua")).set_name(PRELUDE).into_function()?;
-        prelude.call((native, &self.stock, tables::READ_ONLY, convert::UNORDERED))
+        let keys = if self.run.is_current() { include_str!("keys.lua") } else { legacy::KEYS };
+        let source = include_str!("prelude.lua").replacen("--[[keys.lua]]", keys, 1);
+        let prelude = self.lua.load(source).set_name(PRELUDE).into_function()?;
+        prelude.call((native, &self.stock, tables::READ_ONLY, legacy::UNORDERED))
     }
 
     /// The globals that scripts and functions share.

@@ -121,6 +121,49 @@ fn bytes_passed_to_the_host_are_limited() {
     assert_eq!(results, ["Ok(Null)", "Ok(Null)", "Err(OverLimit(Memory))"]);
 }
 
+/// Accepts this much held memory.
+struct Tight(usize);
+
+impl Host for Tight {
+    fn call(&mut self, _: &[&[u8]]) -> Result<Reply, Aborted> {
+        Ok(Reply::OK)
+    }
+
+    fn hold(&mut self, bytes: usize) -> Result<(), Aborted> {
+        if bytes <= self.0 { Ok(()) } else { Err(Aborted) }
+    }
+
+    fn may_call(&mut self, _: &[&[u8]]) -> Option<bool> {
+        None
+    }
+
+    fn seed(&self) -> u64 {
+        0
+    }
+
+    fn log(&mut self, _: LogLevel, _: &[u8]) {}
+}
+
+#[test]
+fn the_host_decides_on_a_heap_beyond_the_memory_that_a_script_owns() {
+    let fits = |prices, steps: usize, accepted: usize| {
+        // Half of a step is left for everything else.
+        let (count, half) = (2 * (run::OWN_MEMORY / run::HELD_STEP + steps) + 1, run::HELD_STEP / 2);
+        let source =
+            format!("local t, s = {{}}, ('x'):rep({half}) for i = 2, {count} do t[i] = s:sub(i) end");
+        let mut interpreter =
+            Interpreter::new(Limits { memory: 256 << 20, prices, ..Limits::default() }).unwrap();
+        let (script, mut host) = (Script::parse(source.into()).unwrap(), Tight(accepted * run::HELD_STEP));
+        match interpreter.eval(&script, &[], &[], StateKind::Fresh, &mut host) {
+            Err(Failed::Aborted) => false,
+            result => result.map(|_| true).unwrap(),
+        }
+    };
+    let cases = [(0, 0), (1, 0), (1, 1)];
+    assert_eq!(cases.map(|(steps, accepted)| fits(CostModel::Current, steps, accepted)), [true, false, true]);
+    assert!(fits(CostModel::WithoutObjectKeys, 1, 0));
+}
+
 #[test]
 fn the_number_of_conditions_in_a_source_is_limited() {
     let parses = |n| Script::parse("a = b or c ".repeat(n).into()).is_ok();

@@ -200,3 +200,57 @@ fn every_size_up_to_the_largest_and_a_million_arguments_succeed_in_one_term() {
     println!("HSET and ZADD of a million arguments: {:?}", began.elapsed());
     assert_eq!(term(&cluster), before);
 }
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_script_moves_3500_jobs_of_20_kb_within_the_default_limits() {
+    const JOBS: usize = 3500;
+    let job = "local function job(i) return i .. ('x'):rep(20000) end";
+    // As Laravel migrates its delayed jobs.
+    let migrate = "local jobs = redis.call('ZRANGEBYSCORE', 'delayed', '-inf', '+inf') \
+                   redis.call('ZREMRANGEBYRANK', 'delayed', 0, #jobs - 1) \
+                   for i = 1, #jobs, 100 do redis.call('RPUSH', 'ready', unpack(jobs, i, i + 99)) end return jobs";
+    let reserve = "local jobs = redis.call('LRANGE', 'ready', 0, -1) \
+                   for _, job in ipairs(jobs) do redis.call('RPUSH', 'reserved', job) end \
+                   redis.call('DEL', 'ready') return #jobs";
+    engine::on_each(|engine| {
+        let cluster = Cluster::start_shipped(&[engine], &[]);
+        let mut connection = connect(&cluster, 0);
+        let eval = |source: &str| redis::cmd("EVAL").arg(source).arg(0).clone();
+        for first in (0..JOBS).step_by(500) {
+            let fill = format!(
+                "{job} for i = {first}, {first} + 499 do redis.call('ZADD', 'delayed', i, job(i)) end"
+            );
+            eval(&fill).exec(&mut connection).unwrap();
+        }
+        assert_eq!(eval(migrate).query::<Vec<Vec<u8>>>(&mut connection).unwrap().len(), JOBS);
+        assert_eq!(eval(reserve).query::<usize>(&mut connection).unwrap(), JOBS);
+        assert_eq!(ask::<usize>(&mut connection, "LLEN reserved").unwrap(), JOBS);
+        assert_eq!(ask::<usize>(&mut connection, "EXISTS delayed ready").unwrap(), 0);
+    });
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_large_lua_heap_shares_the_memory_of_its_command_on_all_nodes() {
+    let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[("limits.command_memory", "32MiB")]);
+    let mut connection = connect(&cluster, 0);
+    let mut eval = |command: &str, heap: usize, written: usize| {
+        let source = format!(
+            "local t, s = {{}}, ('x'):rep(2^20) for i = 1, {heap} do t[i] = s:sub(i) end \
+             for i = 1, {written} do redis.call('SET', i, s:sub(1, 7500)) end"
+        );
+        redis::cmd(command).arg(source).arg(0).exec(&mut connection).map_err(|error| error.to_string())
+    };
+    for (command, heap, written) in [("EVAL", 60, 2000), ("EVAL", 90, 100), ("EVAL_RO", 90, 0)] {
+        eval(command, heap, written).unwrap();
+    }
+    for (command, heap, written) in [("EVAL", 90, 2001), ("EVAL", 100, 0), ("EVAL_RO", 100, 0)] {
+        assert!(
+            eval(command, heap, written).unwrap_err().contains("limits.command_memory"),
+            "{heap} {written}"
+        );
+    }
+    cluster.assert_equal_when_settled();
+    assert_eq!(ask::<usize>(&mut connection, "DBSIZE").unwrap(), 2000);
+}

@@ -93,3 +93,16 @@ fn two_diverged_nodes_without_a_majority_both_warn_and_continue() {
         write_formatted(&cluster, node, "later");
     }
 }
+
+#[test]
+fn the_order_of_a_table_with_objects_as_keys_is_the_same_on_all_nodes() {
+    let source = "local t, objects = {}, {} for i = 1, 8 do objects[i] = {} t[objects[i]] = i end \
+                  for i = 1, 8 do t['k' .. i] = i end for i = 1, 8 do t[objects[i]] = nil end \
+                  for key in pairs(t) do redis.call('APPEND', 'order', key) end";
+    let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
+    for _ in 0..10 {
+        redis::cmd("EVAL").arg(source).arg(0).exec(&mut cluster.connect(0)).unwrap();
+    }
+    let orders = [0, 1, 2].map(|node| cluster.get(node, "order").unwrap());
+    assert!(orders.iter().all(|order| order.len() == 160 && *order == orders[0]), "{orders:?}");
+}

@@ -90,7 +90,9 @@ fn no_state_leaks_between_scripts() {
 }
 
 #[test]
-fn iteration_whose_order_depends_on_addresses_is_rejected() {
+fn only_old_log_entries_cannot_iterate_over_objects_as_keys() {
+    let mut old =
+        Interpreter::new(Limits { prices: CostModel::WithoutObjectKeys, ..Limits::default() }).unwrap();
     let mut ours = new();
     for script in [
         "for k in pairs({[{}] = 1}) do end",
@@ -102,9 +104,12 @@ fn iteration_whose_order_depends_on_addresses_is_rejected() {
         "return {map = {[{}] = 1}}",
         "return {set = {[{}] = 1}}",
     ] {
-        let reply = text(&run(&mut ours, script));
-        assert!(reply.contains("no order") || reply.contains("Cannot serialise"), "{script}: {reply}");
+        assert!(text(&run(&mut old, script)).contains("no order"), "{script}");
+        assert!(!run(&mut ours, script).is_error(), "{script}");
     }
+    let pair = (Reply::Array(vec![Reply::Integer(1)]), Reply::Integer(2));
+    assert_eq!(run(&mut ours, "return {map = {[{1}] = 2}}"), Reply::Map(vec![pair]));
+    assert_eq!(run(&mut ours, "return cmsgpack.pack({[{1}] = 2})"), Reply::bulk(b"\x81\x91\x01\x02"));
 }
 
 #[test]
@@ -334,6 +339,7 @@ fn old_log_entries_see_no_array_metatable() {
     for (prices, expected) in [
         (CostModel::Legacy, "nil{}"),
         (CostModel::WithoutArrayMetatable, "nil{}"),
+        (CostModel::WithoutObjectKeys, "function[]"),
         (CostModel::Current, "function[]"),
     ] {
         let mut interpreter = Interpreter::new(Limits { prices, ..Limits::default() }).unwrap();

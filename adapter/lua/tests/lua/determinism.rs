@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use script::{Aborted, Host, Interpreter, Limits, LogLevel, Reply, StateKind};
+use script::{Aborted, Api, Host, Interpreter, Limits, LogLevel, Reply, StateKind};
 
 use crate::support::{ScriptGenerator, eval};
 
@@ -114,6 +114,93 @@ fn calls_near_the_lua_stack_limit_do_not_panic() {
             assert_eq!(run(&mut old, &script, StateKind::Fresh), expected, "{count}: {call}");
         }
     }
+}
+
+/// Scripts whose results would depend on addresses, or on what the state has run before.
+const EXPOSING: &[&str] = &[
+    "local t, objects, order = {}, {}, {} for i = 1, 8 do objects[i] = {} t[objects[i]] = i end \
+     for i = 1, 8 do t['k' .. i] = i end for i = 1, 8 do t[objects[i]] = nil end \
+     for k in pairs(t) do order[#order + 1] = k end return {order, cjson.encode(t), cmsgpack.pack(t), {map = t}}",
+    "local t, order = {[cjson.null] = 0, [string] = 1, [string.len] = 2, [pcall] = 3, [redis.call] = 4}, {} \
+     for i = 5, 40 do pcall(string.rep) setmetatable({}, {}) t[{}], t[function() end] = i, -i \
+     t[coroutine.create(function() end)] = 100 * i end \
+     for k, v in next, t do order[#order + 1] = tostring(k) .. v end return {order, cmsgpack.pack(t)}",
+    "local lengths = {} for n = 1, 60 do local t = {} \
+     for i = 1, n do local key = {} t[key] = 1 t[i * 7 % 13 + 1] = i t[key], t[i % 5 + 1] = nil end \
+     lengths[n] = {#t, select('#', unpack(t))} end return lengths",
+    "for _ = 1, 200 do end return next(string, 'len') and 1",
+    "local depth local function f(n) depth = n f(n + 1) end pcall(f, 1) return depth",
+];
+
+#[test]
+fn neither_addresses_nor_earlier_runs_change_a_result_or_a_count() {
+    // Each interpreter stays alive, so that the next one has other addresses.
+    let mut all: Vec<_> = (0..4).map(|_| Interpreter::new(Limits::default()).unwrap()).collect();
+    // With this much cached code, one of them collects rarely.
+    for n in 0..50 {
+        run(&mut all[3], &format!("return #'{n}{}'", "x".repeat(60_000)), StateKind::Warm);
+    }
+    for source in EXPOSING {
+        let script =
+            format!("local result = (function() {source} end)() for _ = 1, 700 do end return result");
+        let mut outcomes = Vec::new();
+        for (age, ours) in all.iter_mut().enumerate() {
+            for room in [StateKind::Fresh].into_iter().chain(vec![StateKind::Warm; 1 + age]) {
+                outcomes.push((run(ours, &script, room).0, ours.instructions_used()));
+            }
+        }
+        assert!(!outcomes[0].0.starts_with("Error"), "{source}: {outcomes:?}");
+        outcomes.dedup();
+        assert_eq!(outcomes.len(), 1, "{source}: {outcomes:?}");
+    }
+}
+
+#[test]
+fn a_loaded_library_hashes_its_functions_like_a_new_one() {
+    let code = "#!lua name=l\nlocal function a() end local function b() end local function c() end \
+                redis.register_function('f', function() \
+                return cmsgpack.pack({[a] = 1, [b] = 2, [c] = 3, [{}] = 4, [{}] = 5, x = 6}) end)";
+    let mut ours = Interpreter::new(Limits::default()).unwrap();
+    let library = ours.load(code.into(), Api::Current).unwrap();
+    run(&mut ours, EXPOSING[0], StateKind::Warm);
+    let replies = [StateKind::Fresh, StateKind::Warm, StateKind::Warm]
+        .map(|room| ours.call_function(&library, b"f", &[], &[], room, &mut Recorder::default()).unwrap());
+    assert!(replies.iter().all(|reply| *reply == replies[0]), "{replies:?}");
+}
+
+#[test]
+fn a_collection_changes_no_table() {
+    let script = |garbage: usize| {
+        format!(
+            "local t, weak, order = {{}}, setmetatable({{{{}}, [{{}}] = 1}}, {{__mode = 'kv'}}), {{}} \
+             for i = 1, 60 do t['k' .. i] = i end for i = 1, 50 do t['k' .. i] = nil end \
+             for i = 1, {garbage} do local s = ('x'):rep(1e6 + i) end \
+             for i = 50, 1, -1 do order[#order + 1] = pcall(next, t, 'k' .. i) t['k' .. i] = i end \
+             for _, v in pairs(t) do order[#order + 1] = v end return {{order, cmsgpack.pack(weak)}}"
+        )
+    };
+    let mut ours = Interpreter::new(Limits { memory: 8 << 20, ..Limits::default() }).unwrap();
+    let [without, with] = [0, 12].map(|garbage| run(&mut ours, &script(garbage), StateKind::Fresh).0);
+    assert!(with.starts_with("Array"), "{with}");
+    assert_eq!(with, without);
+}
+
+/// Cached constants and uncollected garbage are strings that a run in the warm state need not allocate.
+#[test]
+fn interned_strings_do_not_change_the_count_of_instructions() {
+    let limits = Limits { memory: 8 << 20, ..Limits::default() };
+    let mut old = Interpreter::new(limits).unwrap();
+    let tail = "x".repeat(60_000);
+    for n in 1..=100 {
+        run(&mut old, &format!("return #'{n}{tail}'"), StateKind::Warm);
+    }
+    let script = "local tail = ('x'):rep(60000) for n = 1, 100 do local s = n .. tail end \
+                  for _ = 1, 9000 do local t = {} end";
+    let counts = [&mut old, &mut Interpreter::new(limits).unwrap()].map(|ours| {
+        assert_eq!(run(ours, script, StateKind::Warm).0, "Null");
+        ours.instructions_used()
+    });
+    assert_eq!(counts[0], counts[1]);
 }
 
 #[test]

@@ -73,6 +73,22 @@ fn old_entries_stop_at_the_same_instruction() {
     });
 }
 
+/// The counts were taken from the sandbox of cluster version 7.
+#[test]
+fn entries_of_version_7_cost_the_same_instructions() {
+    let metatables = "local t = {} for i = 1, 4e4 do local o = setmetatable({a = i, b = ('x'):rep(500)}, t) \
+                      for k in pairs(o) do t[next(o)] = k end end";
+    let sources = COUNTS.iter().map(|(source, _)| *source).chain([metatables]);
+    let counts = [222_740, 22_550, 33_020, 32_611_697, 862_909, 12_246_860, 2_677_094, 16_523_305];
+    let limits = Limits { memory: 8 << 20, prices: CostModel::WithoutObjectKeys, ..Limits::default() };
+    for (source, count) in sources.zip(counts) {
+        let (script, mut interpreter) = (Script::parse(source.into()).unwrap(), Interpreter::new(limits).unwrap());
+        let args: [&[u8]; 3] = [b"a", b"b", b"c"];
+        interpreter.eval(&script, &[b"k"], &args, StateKind::Fresh, &mut StubHost::default()).unwrap();
+        assert_eq!(interpreter.instructions_used(), count, "{source}");
+    }
+}
+
 /// The limit depends on how many Lua values the sandbox itself holds.
 #[test]
 fn a_call_takes_as_many_strings_as_in_that_release() {

@@ -5,8 +5,8 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, SCRIPTS};
 use adapter_api::version::{
     WITH_ALL_BLOCKING, WITH_ARRAY_METATABLE, WITH_CACHED_READ_SCRIPTS, WITH_CASELESS_FUNCTIONS,
-    WITH_CURRENT_PRICES, WITH_ORDERED_ZSCAN, WITH_REDIS_8, WITH_SCRIPT_SORT, WITH_SHARED_STATE,
-    WITH_UNCOUNTED_ATTEMPTS, WITH_WAIT,
+    WITH_CURRENT_PRICES, WITH_OBJECT_KEYS, WITH_ORDERED_ZSCAN, WITH_REDIS_8, WITH_SCRIPT_SORT,
+    WITH_SHARED_STATE, WITH_UNCOUNTED_ATTEMPTS, WITH_WAIT,
 };
 use script::{CostModel, Script};
 
@@ -20,13 +20,19 @@ const MAX_EVALUATED: u64 = 1024;
 /// `EVAL` does not cache larger scripts.
 const MAX_EVALUATED_BYTES: usize = 64 * 1024;
 
-/// The prices of Lua's own work.
-pub(in crate::command) fn cost_model(version: u16) -> CostModel {
+/// The prices of Lua's own work. A script that was logged without a context has only the version of its `entry`.
+pub(in crate::command) fn cost_model(version: u16, entry: u16) -> CostModel {
     match version {
         ..WITH_CURRENT_PRICES => CostModel::Legacy,
         WITH_CURRENT_PRICES..WITH_ARRAY_METATABLE => CostModel::WithoutArrayMetatable,
-        WITH_ARRAY_METATABLE.. => CostModel::Current,
+        _ if version.min(entry) < WITH_OBJECT_KEYS => CostModel::WithoutObjectKeys,
+        _ => CostModel::Current,
     }
+}
+
+/// Whether the error of a script that exceeds a limit names no option.
+pub(in crate::command) fn hides_option(prices: CostModel) -> bool {
+    prices != CostModel::Current
 }
 
 /// Whether a command counts as `NOSCRIPT`.

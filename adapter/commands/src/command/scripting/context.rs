@@ -103,9 +103,10 @@ impl ScriptContext {
         })
     }
 
-    pub(super) fn limits(&self) -> Limits {
+    /// The limits in a log entry of this cluster version.
+    pub(super) fn limits(&self, entry: u16) -> Limits {
         let memory = usize::try_from(self.memory).unwrap_or(usize::MAX);
-        let prices = legacy::scripts::cost_model(self.version);
+        let prices = legacy::scripts::cost_model(self.version, entry);
         Limits { instructions: dry_run::budget(self.instructions), memory, prices, ..Limits::default() }
     }
 }

@@ -132,7 +132,7 @@ fn run(
     let database = data.view().selected();
     let result = with_worker(|worker| {
         // The previous script on this thread may have had different limits.
-        worker.interpreter.limit(terms.limits());
+        worker.interpreter.limit(terms.limits(data.view().cluster_version()));
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
         if !legacy::scripts::bypasses_cache(!data.may_be_written(), terms.version)
             && let (Data::Write(keyspace) | Data::ReadInLog(keyspace), Executable::Script(script)) =
@@ -233,6 +233,7 @@ impl Executable {
         }
         let is_read_only = says_no_writes == Some(true);
         let database = data.view().selected();
+        let limits = terms.limits(data.view().cluster_version());
         let room_before = room.replies;
         let mut attempt = |size| {
             // How far the first attempt gets depends on what this node's interpreter has run before.
@@ -248,7 +249,7 @@ impl Executable {
             } else {
                 // The script of a followed Redis has no budget, but its own limit.
                 let whole = room.metered.as_ref().unwrap_or(&Budget::unlimited()).meter(args);
-                Charging::Meter(meter.insert(whole.for_script(terms.limits().instructions)))
+                Charging::Meter(meter.insert(whole.for_script(limits.instructions)))
             };
             let mut commands = Commands::new(data, charging, terms.clone(), is_read_only, seed);
             let result = match self {
@@ -276,6 +277,9 @@ impl Executable {
                 (Ok(_) | Err(Failed::Reply(_) | Failed::Aborted), _, Some(exceeded)) => Err(exceeded),
                 (Ok(reply) | Err(Failed::Reply(reply)), ..) => {
                     record(data, written, clock).map(|()| Some(reply))
+                }
+                (Err(Failed::OverLimit(limit)), ..) if !legacy::scripts::hides_option(limits.prices) => {
+                    Err(Stop::say(format!("{limit}; see {}", limit.option())))
                 }
                 (Err(failed), ..) => Err(worker.stop(failed)),
             };

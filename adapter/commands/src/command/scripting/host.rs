@@ -1,6 +1,6 @@
 //! The commands that a script calls.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use adapter_api::Reply;
@@ -8,7 +8,7 @@ use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::reserved::RESERVED;
-use adapter_api::usage;
+use adapter_api::usage::{self, Charge};
 use script::{Aborted, Host, LogLevel};
 
 use super::calls::Calls;
@@ -32,6 +32,9 @@ const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:
 
 /// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
 const INFO: &str = "# Server\r\nredis_version:7.4.0\r\n\r\n# Replication\r\nrole:master\r\n";
+
+/// Scripts outside the log run concurrently, but only one at a time may have a large heap.
+static LARGE_READER: Mutex<()> = Mutex::new(());
 
 /// A script's access to the keyspace.
 pub(super) enum Data<'k> {
@@ -79,6 +82,9 @@ pub(super) struct Commands<'r, 'k> {
     is_read_only: bool,
     seed: u64,
     calls: u32,
+    /// The part of Lua's memory that counts as held by each call.
+    held: u64,
+    large_reader: Option<MutexGuard<'static, ()>>,
     /// Values must first be fetched from a remote storage. The script continues, to discover other missing values; it
     /// is then rolled back and run again.
     pub(super) is_pending: bool,
@@ -106,6 +112,8 @@ impl<'r, 'k> Commands<'r, 'k> {
             is_read_only,
             seed,
             calls: 0,
+            held: 0,
+            large_reader: None,
             is_pending: false,
             failure: None,
             written,
@@ -217,7 +225,10 @@ impl<'r, 'k> Commands<'r, 'k> {
     fn read(&mut self, run: impl FnOnce(&dyn Keyspace) -> Outcome<Reply>) -> Outcome<Reply> {
         let keyspace = self.data.view();
         match &mut self.charging {
-            Charging::Meter(meter) => meter.end_call(run(&Limited::new(keyspace, meter)), false),
+            Charging::Meter(meter) => {
+                let limited = Limited::new(keyspace, meter);
+                meter.end_call(limited.charge(Charge::Hold(self.held)).and_then(|()| run(&limited)), false)
+            }
             Charging::Legacy(meter) => meter.read(keyspace, run),
         }
     }
@@ -231,7 +242,11 @@ impl<'r, 'k> Commands<'r, 'k> {
         let Data::Write(keyspace) = &mut *self.data else { return Err(READ_ONLY) };
         let database = keyspace.selected();
         let reply = match &mut self.charging {
-            Charging::Meter(meter) => meter.end_call(run(&mut Limited::new(&mut **keyspace, meter)), false),
+            Charging::Meter(meter) => {
+                let mut limited = Limited::new(&mut **keyspace, meter);
+                meter
+                    .end_call(limited.charge(Charge::Hold(self.held)).and_then(|()| run(&mut limited)), false)
+            }
             Charging::Legacy(meter) => meter.write(&mut **keyspace, spec, args, run),
         }?;
         self.written.add(database, args);
@@ -314,6 +329,16 @@ impl Host for Commands<'_, '_> {
                 Err(Aborted)
             }
         }
+    }
+
+    fn hold(&mut self, bytes: usize) -> Result<(), Aborted> {
+        if matches!(self.data, Data::Read(_)) {
+            self.large_reader
+                .get_or_insert_with(|| LARGE_READER.lock().unwrap_or_else(PoisonError::into_inner));
+        }
+        self.held = bytes as u64;
+        // An empty call checks it against the limit. The meter remembers a failure.
+        self.read(|_| Ok(Reply::Null)).map(drop).map_err(|_| Aborted)
     }
 
     fn may_call(&mut self, args: &[&[u8]]) -> Option<bool> {

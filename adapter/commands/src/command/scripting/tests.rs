@@ -61,7 +61,10 @@ fn a_script_that_exceeds_a_limit_is_rolled_back() {
             .unwrap();
     let endless = "redis.call('SET', KEYS[1], 'w') redis.call('FLUSHALL') redis.call('SET', 'l', 'w') while true do end";
     let text = says(call(&mut keyspace, &["raft.script", &terms, "EVAL", endless, "1", "k"]));
-    assert_eq!(text, "ERR script ran for too long and was stopped; nothing of it was kept");
+    assert_eq!(
+        text,
+        "ERR script ran for too long and was stopped; nothing of it was kept; see limits.script_instructions"
+    );
     assert_eq!(
         call(&mut keyspace, &["MGET", "k", "l"]).unwrap(),
         Reply::Array(vec![Reply::bulk(b"v"), Reply::Null])
@@ -133,6 +136,21 @@ fn a_script_is_charged_for_the_work_of_its_commands() {
         "for i = 1, ARGV[1] do redis.call('LRANGE', 'list', 0, 9) redis.call('GETRANGE', 'string', 0, 9) end";
     run(version::WITH_SINGLE_METER - 1, cheap, "400").unwrap();
     run(version::WITH_SINGLE_METER, cheap, "400").unwrap();
+}
+
+#[test]
+fn the_older_of_an_entry_and_its_script_selects_the_sandbox_and_the_errors() {
+    let (new, old) = (version::WITH_OBJECT_KEYS, version::WITH_OBJECT_KEYS - 1);
+    for (entry, version, is_new) in [(new, new, true), (new, old, false), (old, u16::MAX, false)] {
+        let mut keyspace = keyspace();
+        keyspace.set_cluster_version(entry);
+        let terms =
+            String::from_utf8(ScriptContext { version, ..ScriptContext::default() }.encode()).unwrap();
+        let mut run = |source| call(&mut keyspace, &["raft.script", &terms, "EVAL", source, "0"]);
+        assert_eq!(run("next({[{}] = 1})").unwrap().is_error(), !is_new);
+        let error = says(run("string.rep('x', 2^30)"));
+        assert_eq!(error.ends_with("kept; see limits.script_memory"), is_new, "{error}");
+    }
 }
 
 #[test]
