@@ -7,6 +7,7 @@
 //! | [`parts`] | runs that the storage commits in several parts |
 //! | [`active_expiry`] | the switch for background removal of expired keys |
 //! | [`read_view`] | the content between two runs, for backups and digests |
+//! | [`dispute`] | whether replicas differ without a majority |
 //! | [`quarantine`] | the state of a storage that is not trusted |
 //! | [`monitor`] | watches the execution of a run: records where it is, and ends an endless loop |
 //! | [`crash`] | the record of where the last process died |
@@ -15,6 +16,7 @@ pub mod active_expiry;
 pub(crate) mod applying;
 pub(crate) mod awaited;
 pub(crate) mod crash;
+pub(crate) mod dispute;
 pub(crate) mod monitor;
 pub(crate) mod parts;
 pub(crate) mod quarantine;

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use tokio::sync::{RwLock, RwLockWriteGuard, watch};
 
+use super::dispute::Dispute;
 use crate::report::alarms::{Alarms, Kind};
 use crate::types::NodeId;
 
@@ -46,6 +47,7 @@ impl Fault {
 #[derive(Debug, Default)]
 pub(crate) struct Quarantine {
     alarms: Arc<Alarms>,
+    pub(crate) dispute: Dispute,
     fault: watch::Sender<Option<Fault>>,
     /// Whether there is a fault, for the read path.
     is_active: AtomicBool,
@@ -57,8 +59,8 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    pub(crate) fn new(alarms: Arc<Alarms>) -> Self {
-        Self { alarms, ..Self::default() }
+    pub(crate) fn new(alarms: Arc<Alarms>, dispute: Dispute) -> Self {
+        Self { alarms, dispute, ..Self::default() }
     }
 
     /// Raises the alarm and starts the repair. A divergence replaces an earlier fault, and suspends the storage.

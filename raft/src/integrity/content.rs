@@ -142,7 +142,7 @@ impl Participant {
 
     /// A copy or a dispute may be newer than the bookmark, so both need a whole pass.
     async fn resume(&self) -> Option<Bookmark> {
-        if self.snapshots.unconfirmed_copy().is_some() || self.quarantine.is_in_dispute() {
+        if self.snapshots.unconfirmed_copy().is_some() || self.quarantine.dispute.is_open() {
             return None;
         }
         let stored = self.bookmark.read().await;

@@ -45,6 +45,7 @@ use self::rebuild::Rebuilder;
 use crate::applied_metadata::{AppliedMetadata, MarkError};
 use crate::apply::Progress;
 use crate::apply::awaited::Awaited;
+use crate::apply::dispute::Dispute;
 use crate::apply::quarantine::Quarantine;
 use crate::apply::read_view::ReadViews;
 use crate::backup::Source;
@@ -138,7 +139,7 @@ impl KiwiStateMachine {
             watch::channel(Progress { applied: mark.applied, snapshot, version: mark.version });
         let (turn, cluster_id) = (Arc::default(), Bytes::copy_from_slice(cluster_id.as_bytes()));
         let alarms = Arc::<Alarms>::default();
-        let quarantine = Arc::new(Quarantine::new(Arc::clone(&alarms)));
+        let quarantine = Arc::new(Quarantine::new(Arc::clone(&alarms), Dispute::load(data_dir)));
         let read_views = ReadViews::new(Arc::clone(&adapter), Arc::clone(&turn));
         let read_views = Arc::new(read_views.guarded_by(Arc::clone(&quarantine)));
         let history = Arc::<History>::default();

@@ -9,7 +9,7 @@
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
 //! Only [witnesses](crate::integrity::witnesses) count for that majority. Without one, the member raises an alarm and
-//! keeps serving.
+//! enters a [dispute](crate::apply::dispute).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -104,6 +104,11 @@ impl Comparison {
             // A majority for the effects of one entry does not settle a dispute about the log or all content.
             let finding = entries.or_else(|| content.clone()).or(effects);
             differing.set(finding.as_ref().map_or(0, |finding| finding.others.len()) as f64);
+            // Only a pass shows that a dispute is over, unless there are no passes.
+            let has_passes = !self.replica.config.load().raft.compare_interval.is_zero();
+            if finding.is_none() && pass.as_ref().map_or(!has_passes, |pass| pass.confirms) {
+                quarantine.dispute.set_open(false).await;
+            }
             match (copy, pass) {
                 (Some(copy), Some(Pass { index, confirms })) if index >= copy.index => {
                     compared_copy = Some(copy);
@@ -130,6 +135,7 @@ impl Comparison {
             tracing::error!(detail, "this node has diverged from the other members, and is rebuilt");
             return;
         }
+        self.replica.quarantine.dispute.set_open(true).await;
         if !self.replica.alarms.is_raised(Kind::Diverged) {
             tracing::warn!(detail, "replicas differ, and no majority agrees on either result");
         }

@@ -166,7 +166,10 @@ fn without_a_majority_nothing_is_replaced_until_an_operator_chooses() {
     cluster.run(0, "INCR a");
     let before = metric(&cluster, 1, LAST_PASS);
     wait_for("further passes", || metric(&cluster, 1, LAST_PASS) > before + 3.0);
-    assert_eq!([0, 1, 2].map(|index| cluster.get(index, "a").unwrap()), ["1", "2", "1"]);
+    for (leader, value) in [(0, "1"), (1, "2"), (2, "1")] {
+        cluster.elect(leader);
+        assert_eq!([0, 1, 2].map(|index| cluster.get(index, "a").unwrap()), [value; 3]);
+    }
     for (source, error) in [("1", "another member"), ("9", "does not exist"), ("x", "node id")] {
         let refused =
             text_of(&ask::<()>(&mut cluster.connect(0), &format!("RAFT.NODE REBUILD {source}")).unwrap_err());

@@ -9,7 +9,7 @@ use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 
 use super::{assert_converged, evidence, plant, start, wait_for_pass, write};
-use crate::partial_faults::{wait_for_alarm, wait_for_repairs, wait_until_replaced};
+use crate::partial_faults::{metric, wait_for_alarm, wait_for_repairs, wait_until_replaced};
 
 const SETTINGS: [(&str, &str); 2] = [("raft.compare_interval", "0s"), ("raft.keep_entries", "0")];
 const WRONG: usize = 0;
@@ -47,12 +47,12 @@ fn assert_disputed(engine: Engine, copy: impl FnOnce(&mut Cluster)) -> Cluster {
     cluster.leader();
     let assert_kept = || {
         assert!(evidence(&cluster, RIGHT).is_empty(), "the right node was outvoted");
-        assert_eq!(
-            [WRONG, RIGHT, COPY].map(|index| cluster.get(index, "k").unwrap()),
-            ["wrong", "right", "wrong"]
-        );
+        assert_eq!(metric(&cluster, RIGHT, "raft_proxy_storage_repairs_total"), 0.0);
     };
-    assert_kept();
+    assert_eq!(
+        [WRONG, RIGHT, COPY].map(|index| cluster.get(index, "k").unwrap()),
+        ["wrong", "right", "wrong"]
+    );
     cluster.run(RIGHT, "EVAL redis.call('SET','derived',redis.call('GET','k')) 0");
     cluster.wait_for_log(RIGHT, "different");
     // Long enough for another comparison of the effects.
@@ -63,6 +63,10 @@ fn assert_disputed(engine: Engine, copy: impl FnOnce(&mut Cluster)) -> Cluster {
     assert_kept();
     for index in 0..3 {
         assert!(wait_for_alarm(&cluster, index, index, "diverged").contains("differing keys (2)"));
+    }
+    for (leader, value) in [(COPY, "wrong"), (RIGHT, "right"), (WRONG, "wrong")] {
+        cluster.elect(leader);
+        assert_eq!(cluster.get(leader, "k").unwrap(), value);
     }
     cluster
 }

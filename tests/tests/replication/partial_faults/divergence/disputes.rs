@@ -15,6 +15,50 @@ const KEYS: &str = "/cluster/divergence";
 
 #[test]
 #[ignore = "make test-all: fault injection"]
+fn during_a_dispute_the_leader_answers_for_all_nodes() {
+    engine::on_each(|engine| {
+        let mut cluster = start(&[engine; 3], &[]);
+        let at = write(&cluster, &["SET k 10"]);
+        plant(&mut cluster, 1, at, &["SET k 20"]);
+        plant(&mut cluster, 2, at, &["SET k 30"]);
+        cluster.elect(1);
+        cluster.run(0, "INCR k");
+        (0..3).for_each(|index| drop(wait_for_alarm(&cluster, index, index, "diverged")));
+        // A restart loses the evidence, and no pass runs yet.
+        cluster.crash_and_restart(0);
+        cluster.elect(1);
+        cluster.settle();
+        for index in 0..3 {
+            let mut connection = cluster.connect(index);
+            let value: u64 = ask(&mut connection, "INCR k").unwrap();
+            assert_eq!(value, 22 + index as u64);
+            for level in ["linearizable", "lease", "session", "bounded MAXLAG 9000", "eventual"] {
+                let read: u64 = ask(&mut connection, &format!("RAFT.READ {level} GET k")).unwrap();
+                assert_eq!(read, value, "{level} on {index}");
+            }
+            let together: (u64, u64) =
+                redis::pipe().atomic().get("k").get("k").query(&mut connection).unwrap();
+            assert_eq!(together, (value, value));
+        }
+
+        let stale = |cluster: &Cluster| ask::<u64>(&mut cluster.connect(0), "RAFT.READ eventual GET k");
+        [1, 2].into_iter().for_each(|index| cluster.kill(index));
+        assert!(text_of(&stale(&cluster).unwrap_err()).contains("out of service"));
+
+        [1, 2].into_iter().for_each(|index| cluster.launch(index));
+        cluster.leader();
+        cluster.run(0, "SET k 7");
+        cluster.settle();
+        cluster.run(0, "CONFIG SET raft.compare_interval 1s");
+        wait_for("the end", || (0..3).all(|index| !cluster.data_dir(index).join("disputed").exists()));
+        assert!((0..3).all(|index| evidence(&cluster, index).is_empty()));
+        [1, 2].into_iter().for_each(|index| cluster.kill(index));
+        assert_eq!(stale(&cluster).unwrap(), 7);
+    });
+}
+
+#[test]
+#[ignore = "make test-all: fault injection"]
 fn deleting_the_named_keys_ends_a_dispute_that_has_spread_to_internal_keys() {
     engine::on_each(|engine| {
         let mut cluster = start(&[engine; 2], &[]);
