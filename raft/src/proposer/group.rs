@@ -107,7 +107,8 @@ impl Group {
 
     /// Handles the outcome of an attempt. Returns the group if it is to be retried.
     pub(super) fn settle(self, outcome: Outcome) -> Option<Self> {
-        let mut group = self.unless_applied()?;
+        // The leader's replies prevail over this node's own, which differ during a dispute.
+        let mut group = if matches!(outcome, Outcome::Done(_)) { self } else { self.unless_applied()? };
         let answer = match (outcome, &mut group.source) {
             (Outcome::Done(committed), _) => Ok(committed),
             (Outcome::NotDone, Source::Forwarded(_)) => Err(ProposeError::NoLeader),
