@@ -82,7 +82,8 @@ fn entries_of_version_7_cost_the_same_instructions() {
     let counts = [222_740, 22_550, 33_020, 32_611_697, 862_909, 12_246_860, 2_677_094, 16_523_305];
     let limits = Limits { memory: 8 << 20, prices: CostModel::WithoutObjectKeys, ..Limits::default() };
     for (source, count) in sources.zip(counts) {
-        let (script, mut interpreter) = (Script::parse(source.into()).unwrap(), Interpreter::new(limits).unwrap());
+        let (script, mut interpreter) =
+            (Script::parse(source.into()).unwrap(), Interpreter::new(limits).unwrap());
         let args: [&[u8]; 3] = [b"a", b"b", b"c"];
         interpreter.eval(&script, &[b"k"], &args, StateKind::Fresh, &mut StubHost::default()).unwrap();
         assert_eq!(interpreter.instructions_used(), count, "{source}");
