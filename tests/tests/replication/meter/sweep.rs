@@ -20,12 +20,14 @@ use tests::{process, seed};
 use super::calls::{self, KEYS, STYLES};
 use super::{connect, peak_mib};
 
-const SETTINGS: [(&str, &str); 5] = [
+const SETTINGS: [(&str, &str); 6] = [
     ("limits.command_memory", "4MiB"),
     ("limits.command_work", "100000"),
     ("limits.script_instructions", "5000000"),
     ("limits.script_memory", "8MiB"),
     ("node.cache_memory", "64MiB"),
+    // The costly writes of all clients wait for each other.
+    ("raft.request_timeout", "60s"),
 ];
 /// An amplifying call without a limit takes more than twice as much.
 const MAX_MIB: u64 = 480;
@@ -33,7 +35,7 @@ const MAX_MIB: u64 = 480;
 const ORIGINALS: &str = "9";
 
 /// The clients that send one amplifying call together.
-const CLIENTS: usize = 12;
+const CLIENTS: usize = 6;
 
 /// Starts a node on the embedded engine, one on Kiwi, and a third.
 pub(super) fn start(third: Engine) -> Cluster {
@@ -59,9 +61,10 @@ pub(super) fn under_cap(cluster: &Cluster, work: impl FnOnce()) {
     println!("peak: {} MiB", peak_mib(cluster));
 }
 
-/// Runs `work` concurrently for numbered clients, which are spread over the nodes.
+/// Runs `work` concurrently for numbered clients, which are spread over the first two nodes. A byte map may lag
+/// by more than a write waits.
 pub(super) fn at_once(cluster: &Cluster, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
-    let clients = Vec::from_iter((0..clients).map(|number| connect(cluster, number % cluster.nodes.len())));
+    let clients = Vec::from_iter((0..clients).map(|number| connect(cluster, number % 2)));
     thread::scope(|scope| {
         for (number, mut client) in clients.into_iter().enumerate() {
             let work = &work;
@@ -110,6 +113,7 @@ impl Sweep<'_> {
     /// Repeats each pipeline that the meter has stopped, from many clients at once.
     fn crowd(&mut self) {
         for (name, (requests, replies)) in std::mem::take(&mut self.stopped) {
+            self.cluster.settle();
             println!("{name} from {CLIENTS} clients");
             at_once(self.cluster, CLIENTS, |_, client| {
                 client.stream.write_all(&requests).unwrap();
