@@ -34,6 +34,8 @@ pub const WITH_FREE_DISCARDS: u16 = 8;
 pub const WITH_BOUNDED_SHIFTS: u16 = 8;
 /// `XREADGROUP` returns a consumer's whole history.
 pub const WITH_WHOLE_HISTORY: u16 = 8;
+/// The delivery and activity times of streams are Unix times in commands and payloads, instead of log times.
+pub const WITH_UNIX_DELIVERY_TIMES: u16 = 8;
 /// `OBJECT IDLETIME` is an error instead of 0.
 pub const WITH_UNKNOWN_IDLE_TIME: u16 = 8;
 /// `VSIM … FILTER` reads strings that are not Unicode, such as those with half a surrogate pair.

@@ -134,6 +134,11 @@ pub(super) fn truncates_history(keyspace: &dyn Keyspace) -> bool {
     keyspace.cluster_version() < version::WITH_WHOLE_HISTORY
 }
 
+/// The delivery and activity times of streams ignore the clock offset.
+pub(super) fn has_raw_delivery_times(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_UNIX_DELIVERY_TIMES
+}
+
 /// `KEYS`, `SCAN` and `RANDOMKEY` in a script ignore its user's key patterns.
 pub(super) fn finds_foreign_keys(version: u16) -> bool {
     version < version::WITH_OWN_KEYS

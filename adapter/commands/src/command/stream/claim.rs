@@ -10,6 +10,7 @@ use super::pending::{group_of, page_sizes};
 use super::records::Pending;
 use super::{Id, entries};
 use crate::command::arg::{self, is};
+use crate::command::wall_clock::DeliveryTimes;
 use crate::command::{Call, meter, text};
 
 /// The default `COUNT` of XAUTOCLAIM.
@@ -68,7 +69,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(mut words: &[&[u8]], now_ms: u64) -> Outcome<Self> {
+    fn parse(mut words: &[&[u8]], keyspace: &dyn KeyspaceMut) -> Outcome<Self> {
         let mut options = Self::default();
         while let [word, rest @ ..] = words {
             words = rest;
@@ -82,9 +83,11 @@ impl Options {
             let Some((value, rest)) = rest.split_first() else { return Err(unrecognized(word)) };
             if is(word, "idle") {
                 let idle = number(value, "ERR Invalid IDLE option argument for XCLAIM")?;
-                options.delivered = Some(0_i64.wrapping_add_unsigned(now_ms).wrapping_sub(idle));
+                options.delivered = Some(0_i64.wrapping_add_unsigned(keyspace.now_ms()).wrapping_sub(idle));
             } else if is(word, "time") {
-                options.delivered = Some(number(value, "ERR Invalid TIME option argument for XCLAIM")?);
+                let time = u64::try_from(number(value, "ERR Invalid TIME option argument for XCLAIM")?).ok();
+                let times = DeliveryTimes::of(keyspace)?;
+                options.delivered = time.and_then(|time| i64::try_from(times.to_log(time)).ok());
             } else if is(word, "retrycount") {
                 let count = number(value, "ERR Invalid RETRYCOUNT option argument for XCLAIM")?;
                 options.count = u64::try_from(count).ok();
@@ -110,7 +113,7 @@ pub(super) fn xclaim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     let least_idle = number(call.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<Id> = call.from(5).iter().map_while(|id| parse(id, 0).ok()).collect();
     let now_ms = keyspace.now_ms();
-    let options = Options::parse(call.from(5 + ids.len()), now_ms)?;
+    let options = Options::parse(call.from(5 + ids.len()), keyspace)?;
     let key = call.key();
     let mut open = OpenGroup::new(key, call.arg(2), group);
     open.group.last = open.group.last.max(options.last);
