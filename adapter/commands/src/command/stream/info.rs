@@ -10,6 +10,7 @@ use super::idempotence::Tracker;
 use super::records::{Consumer, Group};
 use super::{Head, Id, group};
 use crate::command::arg::{self, is};
+use crate::command::wall_clock::DeliveryTimes;
 use crate::command::{Call, legacy, text};
 
 /// Entries per radix tree node in Redis. Used only to emulate the `radix-tree-*` fields.
@@ -115,11 +116,12 @@ fn full_group(
     (name, group): (bytes::Bytes, Group),
     count: u64,
 ) -> Outcome<Reply> {
+    let times = DeliveryTimes::of(keyspace)?;
     let pending = group::page(keyspace, key, &group, Id::MIN, count)?.into_iter().map(|(id, pending)| {
         Ok(Reply::Array(vec![
             Reply::Bulk(id.text()),
             Reply::Bulk(group::owner_of(keyspace, key, &group, &pending)?),
-            Reply::count(pending.delivered),
+            Reply::count(times.to_unix(pending.delivered)),
             Reply::count(pending.count),
         ]))
     });
@@ -147,18 +149,19 @@ fn full_consumer(
     (name, consumer): (bytes::Bytes, Consumer),
     count: u64,
 ) -> Outcome<Reply> {
+    let times = DeliveryTimes::of(keyspace)?;
     let pending = group::page_of(keyspace, key, group, consumer.number, Id::MIN, count)?.into_iter();
     let pending = pending.map(|(id, pending)| {
         Reply::Array(vec![
             Reply::Bulk(id.text()),
-            Reply::count(pending.delivered),
+            Reply::count(times.to_unix(pending.delivered)),
             Reply::count(pending.count),
         ])
     });
     Ok(map(vec![
         ("name", Reply::Bulk(name)),
-        ("seen-time", Reply::count(consumer.seen)),
-        ("active-time", time(consumer.active)),
+        ("seen-time", Reply::count(times.to_unix(consumer.seen))),
+        ("active-time", time(consumer.active.map(|active| times.to_unix(active)))),
         ("pel-count", Reply::count(consumer.pending)),
         ("pending", Reply::Array(pending.collect())),
     ]))

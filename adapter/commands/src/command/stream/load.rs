@@ -8,6 +8,7 @@ use super::group::OpenGroup;
 use super::idempotence::{Message, Tracker};
 use super::records::{Group, Pending};
 use super::{Head, Id};
+use crate::command::wall_clock::DeliveryTimes;
 
 /// A group, with names instead of numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,14 +42,21 @@ impl LoadedGroup {
         let group = Group { number: head.next_group, last: self.last, read: self.read, ..Group::default() };
         head.next_group += 1;
         head.groups += 1;
+        let times = DeliveryTimes::of(keyspace)?;
         let mut open = OpenGroup::new(key, &self.name, group);
         for LoadedConsumer { name, seen, active, pending } in &self.consumers {
             let number = open.add_consumer(keyspace, name)?;
             for &(id, delivered, count) in pending {
-                open.put(keyspace, id, None, Pending { consumer: number, delivered, count })?;
+                open.put(
+                    keyspace,
+                    id,
+                    None,
+                    Pending { consumer: number, delivered: times.to_log(delivered), count },
+                )?;
             }
             let consumer = open.consumer(keyspace, number)?;
-            (consumer.seen, consumer.active) = (*seen, *active);
+            (consumer.seen, consumer.active) =
+                (times.to_log(*seen), active.map(|active| times.to_log(active)));
         }
         for &(id, count) in &self.released {
             open.release(keyspace, id, None, count)?;

@@ -23,6 +23,7 @@ use super::load::LoadedProducers;
 use super::records::{Group, Pending};
 use super::{Head, Id};
 use crate::command::arg::is;
+use crate::command::wall_clock::DeliveryTimes;
 use crate::command::{self, Call, Flags, Spec, text};
 
 /// The row of the command table.
@@ -45,8 +46,10 @@ fn xrestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     match call.from(3) {
         [group, entries @ ..] if is(part, "pending") => pending(keyspace, key, group, entries),
         [group, name, seen, active, ids @ ..] if is(part, "consumer") => {
-            let active = (*active != b"-1").then(|| number(active)).transpose()?;
-            consumer(keyspace, key, group, name, (number(seen)?, active), &parse_ids(ids)?)
+            let times = DeliveryTimes::of(keyspace)?;
+            let time = |word| number(word).map(|time| times.to_log(time));
+            let active = (*active != b"-1").then(|| time(active)).transpose()?;
+            consumer(keyspace, key, group, name, (time(seen)?, active), &parse_ids(ids)?)
         }
         [group, ids @ ..] if is(part, "released") => released(keyspace, key, group, &parse_ids(ids)?),
         [pid, messages @ ..] if is(part, "produced") => {
@@ -77,10 +80,11 @@ fn open<'a>(keyspace: &dyn KeyspaceMut, key: &'a [u8], name: &'a [u8]) -> Outcom
 
 fn pending(keyspace: &mut dyn KeyspaceMut, key: &[u8], group: &[u8], words: &[&[u8]]) -> Outcome<()> {
     let (entries, []) = words.as_chunks::<3>() else { return Err(text::SYNTAX) };
+    let times = DeliveryTimes::of(keyspace)?;
     let entries = entries.iter().map(|[id, delivered, count]| {
         Ok((
             parse(id, 0)?,
-            Pending { consumer: UNOWNED, delivered: number(delivered)?, count: number(count)? },
+            Pending { consumer: UNOWNED, delivered: times.to_log(number(delivered)?), count: number(count)? },
         ))
     });
     let entries = entries.collect::<Outcome<Vec<_>>>()?;

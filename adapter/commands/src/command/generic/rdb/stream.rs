@@ -27,6 +27,7 @@ use crate::command::stream::entries::{self, Entry, Range};
 use crate::command::stream::load::{LoadedConsumer, LoadedGroup, LoadedProducers};
 use crate::command::stream::records::{Group, unpack_fields};
 use crate::command::stream::{Head, Id, group};
+use crate::command::wall_clock::DeliveryTimes;
 
 /// Entry flag: the entry is deleted.
 pub(super) const DELETED: i64 = 1;
@@ -184,17 +185,18 @@ pub(super) fn put_id(body: &mut Vec<u8>, id: Id) {
 }
 
 fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<()> {
+    let times = DeliveryTimes::of(keyspace)?;
     let pending = group::page(keyspace, key, group, Id::MIN, u64::MAX)?;
     put_length(body, pending.len() as u64);
     for (id, pending) in &pending {
         body.extend_from_slice(&id.to_bytes());
-        body.extend_from_slice(&pending.delivered.to_le_bytes());
+        body.extend_from_slice(&times.to_unix(pending.delivered).to_le_bytes());
         put_length(body, pending.count);
     }
     let mut consumers = Vec::new();
     for (name, consumer) in group::consumers(keyspace, key, group)? {
         let ids = group::ids_of(keyspace, key, group, consumer.number, Id::MIN, u64::MAX)?;
-        consumers.push((name, consumer.seen, ids));
+        consumers.push((name, times.to_unix(consumer.seen), ids));
     }
     // This format needs an owner for every entry. Released ones go to the consumer with the empty name, which sorts first.
     let released: Vec<Id> =
