@@ -67,8 +67,7 @@ impl Standalone {
         let proposer = Proposer::new(direct, limits(&config, 1));
         let (storage, writes, time) = (Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock));
         let expire = upkeep::expire_keys(storage, writes, time, || Route::Here);
-        let offset =
-            upkeep::keep_offset(Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock), || true);
+        let offset = upkeep::keep_offset(Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock));
         let id = standalone_id(&config.load());
         let tasks = vec![
             AbortOnDropHandle::new(crate::spawn(disk)),
@@ -127,6 +126,10 @@ struct Direct {
 impl Consensus for Direct {
     fn route(&self) -> Route {
         Route::Here
+    }
+
+    fn holds_writes(&self, leads: bool) -> bool {
+        self.clock.holds_writes(leads)
     }
 
     fn busy(&self) -> Arc<Applying> {

@@ -159,6 +159,10 @@ impl Consensus for RaftConsensus {
         }
     }
 
+    fn holds_writes(&self, leads: bool) -> bool {
+        self.means.clock.holds_writes(leads)
+    }
+
     fn outstanding(&self) -> Option<&Arc<Outstanding>> {
         Some(&self.means.machine.awaited.outstanding)
     }

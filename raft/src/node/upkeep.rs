@@ -110,24 +110,25 @@ fn removed(replies: &[Reply]) -> u64 {
     replies.iter().map(count).sum()
 }
 
-/// Feeds the stored wall clock offset to the log clock, and proposes corrections while `may_propose`. Never returns.
+/// Feeds the stored wall clock offset to the log clock, and corrects it while this node leads. Never returns.
 pub(crate) async fn keep_offset<C: Consensus>(
     adapter: Arc<dyn Adapter>,
     proposer: Arc<Proposer<C>>,
     clock: Arc<LogClock>,
-    may_propose: impl Fn() -> bool + Send,
 ) {
     loop {
         if let Some(offset) = wall_clock::read_offset(&*adapter).await {
             clock.set_offset(offset);
-            if let Some(offset_ms) = clock.better_offset().filter(|_| may_propose())
-                && proposer.propose(wall_clock::set_offset(offset_ms)).await.is_ok()
-            {
-                tracing::warn!(
-                    offset_ms,
-                    "the wall clocks have stepped: absolute times follow them, TTLs do not"
-                );
-            }
+        }
+        // Writes wait for this entry.
+        if let Some(offset_ms) = clock.better_offset()
+            && proposer.propose_ahead(wall_clock::set_offset(offset_ms)).await
+        {
+            clock.set_offset(offset_ms);
+            tracing::warn!(
+                offset_ms,
+                "the wall clocks have stepped: absolute times follow them, TTLs do not"
+            );
         }
         beat(OFFSET_INTERVAL).await;
     }

@@ -74,6 +74,10 @@ pub(crate) fn allowance(commands: &CommandBuffer) -> Duration {
 /// The backend that commits or forwards the proposer's batches.
 pub(crate) trait Consensus: Send + Sync + 'static {
     fn route(&self) -> Route;
+    /// Whether the queue must wait although there is a route, because a wall clock has stepped.
+    fn holds_writes(&self, _leads: bool) -> bool {
+        false
+    }
     /// Issues tickets, where outcomes can be unknown.
     fn outstanding(&self) -> Option<&Arc<Outstanding>> {
         None
@@ -176,6 +180,21 @@ impl<C: Consensus> Proposer<C> {
         answer
     }
 
+    /// Proposes `commands` past the queue, even while that is held. Makes one attempt, and only on the leader. Returns
+    /// whether they were applied.
+    pub(crate) async fn propose_ahead(&self, commands: CommandBuffer) -> bool {
+        let _slot = free_slot(&self.entries, &self.entries_in_flight).await;
+        !self.closed.load(Ordering::Acquire)
+            && self.consensus.route() == Route::Here
+            && matches!(self.consensus.submit(&[commands], &[None]).await, Outcome::Done(_))
+    }
+
+    /// Where the queue may be dispatched to now.
+    fn route(&self) -> Route {
+        let route = self.consensus.route();
+        if self.consensus.holds_writes(route == Route::Here) { Route::Nowhere } else { route }
+    }
+
     /// The groups that are queued or in flight.
     pub(crate) fn pending(&self) -> Pending {
         self.queue.pending()
@@ -247,7 +266,7 @@ impl<C: Consensus> Proposer<C> {
         if !self.queue.has_now(self.enough()) {
             return None;
         }
-        match self.consensus.route() {
+        match self.route() {
             Route::Here => self.next_entry(Some(slot)).map(SpawnOnDrop::new),
             Route::To(leader) => {
                 let slot = Arc::clone(&self.forwards)
@@ -324,7 +343,7 @@ impl<C: Consensus> Proposer<C> {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             self.queue.not_empty().await;
-            match self.consensus.route() {
+            match self.route() {
                 Route::Here => self.propose_here().await,
                 Route::To(leader) => self.pass_on(leader).await,
                 Route::Nowhere => {
@@ -347,7 +366,7 @@ impl<C: Consensus> Proposer<C> {
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
         // The wait for a slot may have spanned a leadership transfer.
-        if !self.queue.has_now(self.enough()) || self.consensus.route() != Route::Here {
+        if !self.queue.has_now(self.enough()) || self.route() != Route::Here {
             return;
         }
         if let Some(entry) = self.next_entry(slot) {
@@ -378,7 +397,7 @@ impl<C: Consensus> Proposer<C> {
             free_slot(&self.forwards, &self.forwards_in_flight).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
-        if !self.queue.has_now(self.enough()) || self.consensus.route() != Route::To(leader) {
+        if !self.queue.has_now(self.enough()) || self.route() != Route::To(leader) {
             return;
         }
         if let Some(request) = self.next_forward(leader, slot) {

@@ -189,3 +189,61 @@ fn a_standalone_nodes_clock_jumps_expire_nothing_early_and_nothing_late() {
         assert!(is_there(&mut connection, "held"), "{ahead} ms ahead");
     }
 }
+
+/// Steps the clocks, and uses absolute times at once.
+fn absolute_times_follow(clocks: &[WallClock], first: &mut Connection, second: &mut Connection) {
+    const TTL: i64 = 3000;
+    let began = Instant::now();
+    do_ok(first, "SET relative v PX 600000");
+    for (round, ahead) in [-4000, 0, -300, 2000].into_iter().enumerate() {
+        clocks.iter().for_each(|clock| clock.set_ahead(ahead));
+        let now = || i64::try_from(unix_now().as_millis()).unwrap() + ahead;
+        let (before, at) = (now(), now() + TTL);
+        let lock = format!("SET lock{round} v NX PXAT {at}");
+        do_ok(first, &lock);
+        let taken: Option<String> = ask(second, &lock).unwrap();
+        assert!(taken.is_none() || now() >= at, "both have the lock at {ahead}");
+        // The log time may be this far from the clocks without an offset.
+        let is_now = |time: i64| (before - 200..now() + 200).contains(&time);
+        let mut number =
+            |line: &str| ask::<i64>(first, line).unwrap_or_else(|error| panic!("{line}: {error}"));
+        assert!(is_now(at - number(&format!("PTTL lock{round}"))), "{ahead}");
+        assert_eq!(number(&format!("PEXPIRETIME lock{round}")), at);
+        assert_eq!(number(&format!("EXPIREAT lock{round} {}", at / 1000 + 1)), 1);
+        assert!(is_now((at / 1000 + 1) * 1000 - number(&format!("PTTL lock{round}"))), "{ahead}");
+        assert_eq!(number(&format!("HSETEX h PXAT {at} FIELDS 1 f v")), 1);
+        assert!(is_now(at - number("EVAL return(redis.call('HPTTL','h','FIELDS',1,'f')[1]) 0")), "{ahead}");
+        let (seconds, micros): (i64, i64) = ask(first, "EVAL return(redis.call('TIME')) 0").unwrap();
+        assert!(is_now(seconds * 1000 + micros / 1000), "{ahead}");
+        let id: String = ask(first, &format!("XADD stream{round} * f v")).unwrap();
+        assert!(is_now(id.split('-').next().unwrap().parse().unwrap()), "{ahead}: {id}");
+        let passed = 600_000 - ask::<u64>(first, "PTTL relative").unwrap();
+        assert!(u128::from(passed) < began.elapsed().as_millis() + 100, "{ahead}: {passed}");
+    }
+}
+
+#[test]
+fn absolute_times_follow_a_step_of_all_clocks_at_once() {
+    // No periodic report arrives in time to help.
+    let engines = [Engine::Embedded, Engine::StandIn, Engine::Embedded];
+    let mut cluster = Cluster::prepare(&engines, &[("raft.health_interval", "60s")]);
+    let clocks = ClockShim::give_all(&mut cluster);
+    cluster.form();
+    let leader = cluster.leader();
+    let (mut leading, mut following) = (cluster.connect(leader), cluster.connect((leader + 1) % 3));
+    absolute_times_follow(&clocks, &mut leading, &mut following);
+    cluster.run(leader, "FLUSHALL");
+    absolute_times_follow(&clocks, &mut following, &mut leading);
+    cluster.assert_equal_when_settled();
+}
+
+#[test]
+fn absolute_times_follow_a_standalone_nodes_clock_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let shim = ClockShim::build(dir.path());
+    let clock = shim.clock(dir.path().join("wall-clock"));
+    let mut node =
+        shim.environment(&clock).iter().fold(Solo::prepare(&[]), |node, (name, value)| node.env(name, value));
+    node.launch();
+    absolute_times_follow(&[clock], &mut ask::connect(node.port), &mut ask::connect(node.port));
+}

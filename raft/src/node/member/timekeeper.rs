@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// A wall clock that is this far from the median raises an alarm.
 const ALARMING_SKEW: Millis = 10_000;
 
-/// Asks for the log time after a start, and then follows the health reports.
+/// Asks for the log time after a start, and then follows the health reports. Asks again when the wall clock steps.
 pub(super) async fn run(replica: Arc<Replica>) {
     let mut leadership = replica.leadership.clone();
     while replica.clock.is_learning() {
@@ -24,10 +24,21 @@ pub(super) async fn run(replica: Arc<Replica>) {
             true = leadership.changed() => {}
         }
     }
+    replica.clock.compare(async {}).await;
     loop {
         beat(INTERVAL).await;
-        count_voters(&replica);
-        follow(&replica, leadership.leader());
+        let needed = count_voters(&replica);
+        if replica.clock.has_stepped() {
+            let exchange = async {
+                // The median includes learners. The requests also carry this member's reading.
+                let wanted = needed.max(replica.health.clocks().len() / 2);
+                replica.health.fetch_clocks(wanted, None).await;
+                follow(&replica, leadership.leader());
+            };
+            replica.clock.compare(exchange).await;
+        } else {
+            follow(&replica, leadership.leader());
+        }
     }
 }
 

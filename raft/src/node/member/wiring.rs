@@ -16,9 +16,11 @@ use super::resignation::Resignation;
 use super::responder::Responder;
 use super::scrub::Scrubber;
 use super::watchdog::Watchdog;
-use super::{Member, announce, coordinator, disk_watch, majority, pacing, report, spawn, timekeeper};
+use super::{
+    Member, announce, coordinator, disk_watch, majority, pacing, report, spawn, timekeeper,
+};
 use crate::consensus::{ConsensusDeps, RaftConsensus};
-use crate::election::leadership::{Leadership, Route};
+use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
 use crate::integrity::content::Participant;
@@ -193,11 +195,8 @@ impl Member {
         let replica = || Arc::clone(&self.replica);
         let leadership = self.replica.leadership.clone();
         let route = move || leadership.route();
-        let expire =
-            upkeep::expire_keys(Arc::clone(adapter), Arc::clone(proposer), Arc::clone(clock), route.clone());
-        let may_propose = move || route() == Route::Here;
-        let offset =
-            upkeep::keep_offset(Arc::clone(adapter), Arc::clone(proposer), Arc::clone(clock), may_propose);
+        let expire = upkeep::expire_keys(Arc::clone(adapter), Arc::clone(proposer), Arc::clone(clock), route);
+        let offset = upkeep::keep_offset(Arc::clone(adapter), Arc::clone(proposer), Arc::clone(clock));
         let (exiting, stopping) = (replica(), Arc::clone(&self.resignation.stopping));
         let before_exit = move || corruption::note_if_log_corrupt(&exiting.config.load(), &exiting.log);
         let tasks = [

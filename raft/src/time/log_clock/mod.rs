@@ -18,9 +18,11 @@
 //! majority. Until a member has those, its strong reads wait and its weak reads use the time of its last entry. It
 //! proposes nothing until it has the log time.
 //!
-//! A difference too large to slew away, as after a start with wrong clocks, becomes the *offset*
+//! A difference of [`STEP`] or more, as after a step of the wall clocks, becomes the *offset*
 //! ([`adapter::command::wall_clock`]). Commands add it to Unix times, and the log time is slewed towards the wall
-//! clocks plus the offset.
+//! clocks plus the offset. A write must not run with an offset that is known to be wrong. So a member whose own clock
+//! steps holds its writes until it has exchanged readings with the others, and the leader holds them until it has stored
+//! the new offset.
 //!
 //! Followers track the log time from the leader's reports, for their reads and in case they become leader. A delayed
 //! report understates the time, so a report that is ahead of the local estimate is adopted immediately. One that is
@@ -46,7 +48,9 @@ const LEARNING: Duration = Duration::from_secs(3);
 /// The clock skew at which a warning is logged.
 const SKEW: Millis = 1000;
 /// The difference between the log time and the wall clocks at which the offset is changed.
-const STEP: Millis = 5000;
+const STEP: Millis = 200;
+/// The longest delay assumed for a report that has no log time to measure it by.
+const MAX_TRANSIT: Millis = 1000;
 
 /// Milliseconds, ahead if positive.
 pub(crate) type Millis = i64;
@@ -75,6 +79,11 @@ struct Now {
 }
 
 impl Now {
+    /// Constant until the wall clock steps.
+    fn boot_time(self) -> Millis {
+        ahead(self.wall, self.monotonic)
+    }
+
     fn read() -> Self {
         Self { monotonic: boot_clock::best_effort(), wall: host::unix_time() }
     }
@@ -85,6 +94,14 @@ impl Now {
 struct Anchor {
     log: Duration,
     at: Duration,
+}
+
+/// Another member's wall clock.
+#[derive(Clone, Copy, Debug)]
+struct Other {
+    wall: Anchor,
+    /// How far its estimate of the log time was ahead of its wall clock. A delay of the report does not change that.
+    offset: Option<Millis>,
 }
 
 /// A run of leader reports that are behind the local estimate.
@@ -110,7 +127,9 @@ struct State {
     /// How long the leader's reports may be in transit.
     transit: Duration,
     /// The last reported wall clock of each other member.
-    others: BTreeMap<NodeId, Anchor>,
+    others: BTreeMap<NodeId, Other>,
+    /// [`Now::boot_time`] when this member last compared its wall clock with the others'.
+    compared: Option<Millis>,
     /// How far the log's time is meant to be ahead of the wall clocks.
     offset: Millis,
     /// How many other members' clocks must be known before the median is trusted.
@@ -156,6 +175,24 @@ impl LogClock {
     /// The offset that the leader should propose, if the present one is wrong.
     pub(crate) fn better_offset(&self) -> Option<Millis> {
         self.lock().better_offset(Now::read())
+    }
+
+    /// Whether this member's wall clock has stepped since [`Self::compare`].
+    pub(crate) fn has_stepped(&self) -> bool {
+        self.lock().has_stepped(Now::read())
+    }
+
+    /// Runs `exchange`, which must pass the other members' current readings to [`Self::heard`].
+    pub(crate) async fn compare(&self, exchange: impl Future<Output = ()>) {
+        let before = Now::read();
+        exchange.await;
+        self.lock().compared = Some(before.boot_time());
+    }
+
+    /// Whether writes must wait, because the offset may be wrong. Only the leader can store another.
+    pub(crate) fn holds_writes(&self, leads: bool) -> bool {
+        let (state, now) = (self.lock(), Now::read());
+        state.has_stepped(now) || (leads && state.better_offset(now).is_some())
     }
 
     /// This many other clocks make a majority with this node's.
@@ -236,7 +273,8 @@ impl Anchor {
 impl State {
     /// The lower median of the known wall clocks.
     fn wall(&self, now: Now) -> Duration {
-        let mut walls: SmallVec<[Duration; 8]> = self.others.values().map(|other| other.aged(now)).collect();
+        let mut walls: SmallVec<[Duration; 8]> =
+            self.others.values().map(|other| other.wall.aged(now)).collect();
         walls.push(now.wall);
         walls.sort_unstable();
         walls[(walls.len() - 1) / 2]
@@ -266,13 +304,35 @@ impl State {
         reading.max(self.floor)
     }
 
+    fn has_stepped(&self, now: Now) -> bool {
+        self.compared.is_some_and(|before| now.boot_time().abs_diff(before) >= STEP.unsigned_abs() / 2)
+    }
+
+    /// The offset that each clock calls for, in ascending order.
+    ///
+    /// A delayed report overstates it, and a member whose log time lags understates it. Of the values in between, the one
+    /// nearest to the present offset counts, so that a slow link is not taken for a step.
+    fn offsets(&self, now: Now) -> SmallVec<[Millis; 8]> {
+        let log = self.reading(now);
+        let own = ahead(log, now.wall);
+        let nearest = |other: &Other| {
+            let most = ahead(log, other.wall.aged(now));
+            let least = other.offset.unwrap_or(own.max(most.saturating_sub(MAX_TRANSIT)));
+            self.offset.max(least).min(most)
+        };
+        let mut offsets: SmallVec<_> = self.others.values().map(nearest).chain([own]).collect();
+        offsets.sort_unstable();
+        offsets
+    }
+
     fn better_offset(&self, now: Now) -> Option<Millis> {
-        let wall = self.wall(now);
-        let walls = self.others.values().map(|other| other.aged(now)).chain([now.wall]);
-        let is_majority = walls.filter(|clock| ahead(*clock, wall).abs() < STEP / 2).count() > self.needed;
-        let found = ahead(self.reading(now), wall);
-        let is_wrong = found.saturating_sub(self.offset).saturating_abs() >= STEP;
-        (is_majority && is_wrong).then_some(if found.abs() < STEP / 2 { 0 } else { found })
+        let offsets = self.offsets(now);
+        // That of the lower median of the wall clocks.
+        let found = offsets[offsets.len() / 2];
+        let step = found.abs_diff(self.offset);
+        let is_majority =
+            offsets.iter().filter(|offset| offset.abs_diff(found) < step / 2).count() > self.needed;
+        (is_majority && step >= STEP.unsigned_abs()).then_some(if found.abs() < STEP / 4 { 0 } else { found })
     }
 
     fn next(&mut self, now: Now) -> u64 {
@@ -303,8 +363,11 @@ impl State {
         now: Now,
     ) {
         let others = clocks.iter().filter(|(id, _)| **id != me);
-        let others: BTreeMap<_, _> =
-            others.map(|(id, said)| (*id, Anchor { log: said.wall, at: now.monotonic })).collect();
+        let other = |said: &ClockReport| Other {
+            wall: Anchor { log: said.wall, at: now.monotonic },
+            offset: said.log.map(|log| ahead(log, said.wall)),
+        };
+        let others: BTreeMap<_, _> = others.map(|(id, said)| (*id, other(said))).collect();
         // Until there is an anchor, keep the last majority of clocks, since there is no other reference.
         if self.anchor.is_some() || others.len() >= self.needed.min(self.others.len()) {
             self.others = others;
@@ -356,7 +419,7 @@ impl State {
     fn skews(&self, me: NodeId, now: Now) -> Skews {
         let wall = self.wall(now);
         let mut members: BTreeMap<NodeId, Millis> =
-            self.others.iter().map(|(id, other)| (*id, ahead(other.aged(now), wall))).collect();
+            self.others.iter().map(|(id, other)| (*id, ahead(other.wall.aged(now), wall))).collect();
         members.insert(me, ahead(now.wall, wall));
         Skews { members, log: self.anchor.map(|_| ahead(self.reading(now), shifted(wall, self.offset))) }
     }

@@ -227,3 +227,54 @@ fn clock_steps_around_the_warning_and_offset_limits() {
         assert_eq!(state.better_offset(now), (step.abs() >= STEP).then_some(-step));
     }
 }
+
+/// The leader of three, at the start of its log. Each follower's clock is ahead, and its report late, by these times.
+fn leader_hearing(own: Millis, followers: [(Millis, Millis); 2]) -> (State, Now) {
+    let mut state = State { needed: 1, ..State::default() };
+    state.next(right(secs(0)));
+    let said = |(ahead, late): (Millis, Millis)| ClockReport {
+        wall: shifted(START, ahead - late),
+        log: Some(shifted(START, -late)),
+    };
+    let now = Now { monotonic: secs(0), wall: shifted(START, own) };
+    state.heard(1, Some(1), &(2..).zip(followers.map(said)).collect(), now);
+    (state, now)
+}
+
+#[test]
+fn the_offset_follows_a_step_of_a_majority_but_no_single_clock_and_no_slow_link() {
+    for (own, followers, offset) in [
+        (-200, [(-200, 0), (0, 0)], Some(200)),
+        (-199, [(-199, 0), (-199, 0)], None),
+        (0, [(200, 0), (200, 0)], Some(-200)),
+        (-4000, [(-4000, 700), (-4000, 700)], Some(4000)),
+        (-3700, [(-4000, 0), (-4300, 0)], Some(4000)),
+        (-4000, [(0, 0), (0, 0)], None),
+        (4000, [(0, 0), (-4000, 0)], None),
+        (0, [(0, 5000), (0, 5000)], None),
+        (-4000, [(0, 700), (0, 700)], None),
+    ] {
+        let (mut state, now) = leader_hearing(own, followers);
+        assert_eq!(state.better_offset(now), offset, "{own} {followers:?}");
+        state.offset = offset.unwrap_or(0);
+        assert_eq!(state.better_offset(now), None, "writes go on once it is stored");
+    }
+}
+
+#[test]
+fn a_late_report_without_a_log_time_is_no_step_up_to_the_longest_transit() {
+    for late in [MAX_TRANSIT + STEP - 1, MAX_TRANSIT + STEP] {
+        let (mut state, now) = leader_hearing(0, [(0, late); 2]);
+        state.others.values_mut().for_each(|other| other.offset = None);
+        assert_eq!(state.better_offset(now).is_some(), late == MAX_TRANSIT + STEP);
+    }
+}
+
+#[test]
+fn a_member_notices_a_step_of_its_own_clock_from_half_the_limit() {
+    let state = State { compared: Some(right(secs(1)).boot_time()), ..State::default() };
+    for step in [99, 100, -99, -100] {
+        let now = Now { monotonic: secs(60), wall: shifted(START + secs(60), step) };
+        assert_eq!(state.has_stepped(now), step.abs() == STEP / 2);
+    }
+}
