@@ -60,6 +60,19 @@ struct LeaderContact {
     ballots: u32,
     /// When a vote was last granted.
     voted: Option<Instant>,
+    trust: Trust,
+}
+
+/// What a node can rely on in elections. Only a [copied data directory](crate::repair::copy) limits that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Trust {
+    /// It may have forgotten votes and entries, so it neither votes, campaigns nor follows a leader.
+    Nothing,
+    /// It follows leaders, and votes for candidates whose log ends here or later.
+    LogsFrom(Option<LogId>),
+    /// Its own vote and log are complete.
+    #[default]
+    OwnLog,
 }
 
 /// A vote request that is being decided: see [`Elections::ballot`].
@@ -111,6 +124,45 @@ impl Elections {
         let heard = Mutex::new(LeaderContact { at: Some(started), ..LeaderContact::default() });
         let (present, lesser) = (watch::Sender::new(true), watch::Sender::default());
         Arc::new(Self { timeout, promise, started, heard, present, lesser, removed: AtomicBool::new(false) })
+    }
+
+    pub(crate) fn trust(&self) -> Trust {
+        self.heard().trust
+    }
+
+    pub(crate) fn set_trust(&self, trust: Trust) {
+        self.heard().trust = trust;
+    }
+
+    /// Whether a candidate whose log ends at `last` has all that this node may have forgotten.
+    pub(crate) fn may_vote_for(&self, last: Option<LogId>) -> bool {
+        match self.trust() {
+            Trust::Nothing => false,
+            Trust::LogsFrom(floor) => last >= floor,
+            Trust::OwnLog => true,
+        }
+    }
+
+    /// Raises the vote of node `me` from `own` to one that it may have granted and forgotten.
+    pub(crate) async fn adopt(
+        &self,
+        raft: &Raft,
+        me: NodeId,
+        own: Vote,
+        mut vote: Vote,
+    ) -> Result<(), RaftError<NodeId>> {
+        if vote.leader_id.node_id == me {
+            // openraft would lead with a vote for this node, so take the next higher one.
+            vote = Vote::new(vote.leader_id.term, me.saturating_add(1));
+        }
+        if !vote.committed {
+            // Under such a vote, openraft would not honour a promise from before the restart.
+            tokio::time::sleep(self.promise_left()).await;
+        }
+        if vote > own {
+            raft.append_entries(giving_way(vote)).await?;
+        }
+        Ok(())
     }
 
     /// Call before passing an append to openraft.
@@ -222,7 +274,7 @@ impl Elections {
         gives_up: Vote,
     ) -> Result<(), openraft::error::Fatal<NodeId>> {
         let (_standing, before) = (self.begin(&mut self.heard()), Instant::now());
-        if current() != gives_up {
+        if current() != gives_up || self.trust() == Trust::Nothing {
             return self.stand_for_election(raft).await.map(drop);
         }
         self.release(before);
@@ -242,11 +294,12 @@ impl Elections {
         Ballot(self)
     }
 
-    /// Starts a candidacy, unless the node has promised a leader not to or is backing another candidate.
+    /// Starts a candidacy, unless the node has promised a leader not to, backs another candidate, or may lack entries.
     fn try_begin(&self) -> Option<CandidacyGuard<'_>> {
         let mut heard = self.heard();
         let backs_another = heard.ballots > 0 || heard.voted.is_some_and(|at| at.elapsed() < self.timeout.0);
-        (self.lease_left(&heard).is_zero() && !backs_another).then(|| self.begin(&mut heard))
+        let may_stand = self.lease_left(&heard).is_zero() && !backs_another && heard.trust == Trust::OwnLog;
+        may_stand.then(|| self.begin(&mut heard))
     }
 
     /// Starts an election if allowed, and returns whether it did. An error means that openraft has stopped.
@@ -365,6 +418,21 @@ mod tests {
         assert!(elections.try_begin().is_some());
         elections.ballot().end(true);
         assert!(elections.try_begin().is_none());
+    }
+
+    #[test]
+    fn a_copy_votes_only_for_logs_that_reach_its_floor_and_does_not_campaign() {
+        let elections = Elections::new((Duration::ZERO, Duration::ZERO));
+        let entry = |index| Some(LogId::new(CommittedLeaderId::new(2, 1), index));
+        for (trust, votes) in [
+            (Trust::Nothing, [false, false]),
+            (Trust::LogsFrom(entry(5)), [false, true]),
+            (Trust::OwnLog, [true, true]),
+        ] {
+            elections.set_trust(trust);
+            assert_eq!([4, 5].map(|index| elections.may_vote_for(entry(index))), votes, "{trust:?}");
+            assert_eq!(elections.try_begin().is_some(), trust == Trust::OwnLog);
+        }
     }
 
     #[test]

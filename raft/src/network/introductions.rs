@@ -42,10 +42,21 @@ pub(crate) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, timeou
         let (id, pool) = (*id, peers.at(*id, &peer.raft));
         asking.spawn(async move {
             let answer = pool.call(path::INTRODUCTION, Vec::new(), Instant::now() + timeout).await;
-            (id, hear(answer.map(|answer| wire::decode::<Introduction>(&answer))))
+            (id, hear(answer.map(|answer| decode(&answer))))
         });
     }
     asking.join_all().await.into_iter().collect()
+}
+
+/// Encodes a response. The previous release ignores the standing at its end.
+pub(crate) fn encode(said: &Introduction) -> Vec<u8> {
+    wire::encode(&(said, &said.standing))
+}
+
+fn decode(body: &[u8]) -> Result<Introduction, wire::Malformed> {
+    let whole =
+        wire::decode(body).map(|(said, standing): (Introduction, _)| Introduction { standing, ..said });
+    whole.or_else(|_| wire::decode(body))
 }
 
 fn hear(answer: Result<Result<Introduction, wire::Malformed>, CallError>) -> Answer {

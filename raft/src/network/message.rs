@@ -15,7 +15,7 @@ use crate::error::ProposeError;
 use crate::read::index::Refused;
 use crate::report::status::NodeStatus;
 use crate::time::remote_clock::Reading;
-use crate::types::{LogId, NodeId, Vote};
+use crate::types::{LogId, NodeId, Peer, Vote};
 
 /// The response to `/status`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,6 +79,19 @@ pub(crate) struct Introduction {
     pub(crate) vote: Vote,
     pub(crate) stage: Stage,
     pub(crate) asker: RequesterInfo,
+    /// It travels [after the rest](super::introductions). `None` before Raft starts, and from the previous release.
+    #[serde(skip)]
+    pub(crate) standing: Option<Box<Standing>>,
+}
+
+/// A member's log, for a requester whose data directory is a copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub(crate) last: Option<LogId>,
+    /// The newest membership in the log.
+    pub(crate) membership: openraft::Membership<NodeId, Peer>,
+    /// Whether the member's own directory is a copy that is not known to be up to date.
+    pub(crate) is_copy: bool,
 }
 
 /// Whether a node has ever been part of a running cluster.

@@ -31,6 +31,11 @@ impl Peers {
         Self(Arc::new(Inner { credentials, configured, pools, traffic }))
     }
 
+    /// The members' addresses in this node's configuration.
+    pub(crate) fn configured(&self) -> &HashMap<NodeId, String> {
+        &self.0.configured
+    }
+
     /// The secrets that authenticate all peer connections.
     pub(crate) fn secrets(&self) -> Secrets {
         self.0.credentials.secrets.clone()

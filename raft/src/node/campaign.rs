@@ -109,7 +109,8 @@ impl Campaign {
         if !has_leader && !removed && question.last < last {
             self.elections.lesser_candidate(question.vote);
         }
-        let granted = !has_leader && !removed && question.last >= last;
+        let granted =
+            !has_leader && !removed && question.last >= last && self.elections.may_vote_for(question.last);
         tracing::debug!(node = self.id, asker, granted, has_leader, removed, "a pre-vote is answered");
         PreVoteAnswer { granted, removed }
     }

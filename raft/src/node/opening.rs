@@ -113,7 +113,13 @@ impl Opened {
     /// The introduction that this node gives other starting nodes while it waits for admission.
     pub(super) fn introduction(&self, beginning: InitialState) -> Introduction {
         let stage = Stage::Empty { beginning, runs: false };
-        Introduction { data: self.log.data(), vote: Vote::default(), stage, asker: RequesterInfo::default() }
+        Introduction {
+            data: self.log.data(),
+            vote: Vote::default(),
+            stage,
+            asker: RequesterInfo::default(),
+            standing: None,
+        }
     }
 
     /// Waits until the node may participate in Raft.

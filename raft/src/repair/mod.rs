@@ -16,7 +16,8 @@
 //! | A snapshot to restore is corrupt or missing | at startup, by [opening] | fetch one from a peer | [`refetch`] |
 //! | The log or the `entry` file is corrupt | at startup; the log also by a read or the [scrub] | exit, rejoin under a new id at the next start | [`corruption`], [`replacement`], [`rejoining`] |
 //! | A member's data directory is empty | at startup, by [bootstrap] | rejoin under a new id | [`replacement`], [`rejoining`] |
-//! | The data directory is an older copy | at startup by [`older_copy`], later by [`log_check`] | exit, and stay refused | [`refusal`] |
+//! | The data directory is a copy | at startup, by its [`stamp`] | stay out of Raft until the members have shown what it may lack | [`copy`] |
+//! | A leader knows that the copy is older | at startup by [`older_copy`], later by [`log_check`] | exit, and stay refused | [`refusal`] |
 //! | Committed entries conflict with the cluster's | at startup by [`conflict`], later by [`log_check`] or the [comparison] | exit, and stay refused | [`refusal`] |
 //!
 //! Rejoining under a new id requires `cluster.rejoin`, and a majority that commits the change without this node.
@@ -32,6 +33,7 @@
 //! [scrub]: crate::node::member::scrub
 
 pub(crate) mod conflict;
+pub(crate) mod copy;
 pub(crate) mod corruption;
 pub(crate) mod divergence;
 mod evidence;
@@ -42,4 +44,5 @@ pub(crate) mod overruled;
 pub(crate) mod refetch;
 pub(crate) mod refusal;
 pub(crate) mod replacement;
+pub(crate) mod stamp;
 pub(crate) mod task;

@@ -1,10 +1,11 @@
 //! Checks a restarting node's log against what the other members know about it.
 //!
-//! A node cannot detect locally that its whole data directory is an older copy, because log, storage and identity are
-//! consistent. But the leader knows the node's match index, and the membership records its data directory id. Members
-//! are asked once, with a short timeout, so that unreachable ones do not block a restart. A leader that was not reached
-//! sends the match index with its first append ([`crate::replication::matched`]). If no member knows more, as when all
-//! restart together, an older copy passes this check; [`super::conflict`] detects any conflicting history that results.
+//! In an older copy of a whole data directory, log, storage and identity are consistent. But the leader knows the node's
+//! match index, and the membership records its data directory id. Members are asked once, with a short timeout, so that
+//! unreachable ones do not block a restart. A leader that was not reached sends the match index with its first append
+//! ([`crate::replication::matched`]). If no member knows more, as when all restart together, an older copy passes this
+//! check, and [`super::copy`] holds it back. A disk that was rolled back passes both; [`super::conflict`] detects any
+//! conflicting history that results.
 
 use std::time::Duration;
 
@@ -74,7 +75,13 @@ mod tests {
 
     fn heard(term: u64, leads: bool, asker: RequesterInfo) -> Answers {
         let stage = Stage::Member { leads, voters: vec![BTreeSet::from([1, 2, 3])] };
-        let said = Introduction { data: DataId(2), vote: Vote::new_committed(term, 2), stage, asker };
+        let said = Introduction {
+            data: DataId(2),
+            vote: Vote::new_committed(term, 2),
+            stage,
+            asker,
+            standing: None,
+        };
         Answers::from([(2, Answer::Given(said)), (3, Answer::Nothing)])
     }
 

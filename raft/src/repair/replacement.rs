@@ -28,10 +28,12 @@ const FILE: &str = "replaces";
 /// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
 pub(super) const CORRUPT_MARKER: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-pub(crate) const MEMBER_FILES: [&str; 9] = [
+pub(crate) const MEMBER_FILES: [&str; 11] = [
     "identity",
     "log",
     EXTENT_FILE,
+    super::stamp::DURABLE,
+    super::stamp::RECENT,
     "snapshots",
     "entry",
     FILE,

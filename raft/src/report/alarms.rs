@@ -54,10 +54,11 @@ pub(crate) enum Kind {
     ApplyLag,
     WritesThrottled,
     CompactionStall,
+    CopiedDirectory,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -75,6 +76,7 @@ impl Kind {
         Self::ApplyLag,
         Self::WritesThrottled,
         Self::CompactionStall,
+        Self::CopiedDirectory,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -96,6 +98,7 @@ impl Kind {
             Self::ApplyLag => "apply-lag",
             Self::WritesThrottled => "writes-throttled",
             Self::CompactionStall => "compaction-stall",
+            Self::CopiedDirectory => "copied-directory",
         }
     }
 

@@ -66,7 +66,7 @@ use crate::network::gate::{self, Caller};
 use crate::network::message::Introduction;
 use crate::network::pool::{BodyError, read_body};
 use crate::network::wire::{self, Malformed};
-use crate::network::{MAX_IDLE_AGE, path};
+use crate::network::{MAX_IDLE_AGE, introductions, path};
 use crate::repair::conflict;
 use crate::snapshot::transfer::receive::{ReceiveError, Receiving};
 use crate::time::remote_clock::Reading;
@@ -197,7 +197,7 @@ impl Server {
             if let Some(introduction) =
                 self.introduction.get().filter(|_| request.uri().path() == path::INTRODUCTION)
             {
-                return Ok(wire::encode(introduction).into());
+                return Ok(introductions::encode(introduction).into());
             }
             return Err(starting());
         };
@@ -297,7 +297,7 @@ impl Server {
             }
             path::FINALIZE => Ok(wire::encode(&node.replica().manager.finalize().await).into()),
             path::MEMBERSHIP => Ok(wire::encode(&node.view()).into()),
-            path::INTRODUCTION => Ok(wire::encode(&node.introduction(sender)).into()),
+            path::INTRODUCTION => Ok(introductions::encode(&node.introduction(sender)).into()),
             path::STATUS => Ok(wire::encode_status(&node.report(sender)).into()),
             other => Err(Failure(StatusCode::NOT_FOUND, format!("unknown path {other}"))),
         }
@@ -320,6 +320,11 @@ fn unavailable(reason: String) -> Failure {
 /// The error for requests that arrive before a node is attached.
 fn starting() -> Failure {
     unavailable("this node is starting".to_owned())
+}
+
+/// The error for requests that a node on a copied data directory must not answer yet.
+fn copied() -> Failure {
+    unavailable("this node's data directory is a copy that may be outdated".to_owned())
 }
 
 /// The error for a peer that may disagree about voided commands.

@@ -8,7 +8,8 @@ use hyper::StatusCode;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
-use super::{Failure, Server, fenced, starting, stopping};
+use super::{Failure, Server, copied, fenced, starting, stopping};
+use crate::election::state::Trust;
 use crate::log_store::LogStore;
 use crate::network::frames::RpcKind;
 use crate::network::gate::Caller;
@@ -33,6 +34,9 @@ impl Server {
             return Err(fenced());
         }
         Ok(match question {
+            RpcKind::Append | RpcKind::Confirm if self.elections.trust() == Trust::Nothing => {
+                return Err(copied());
+            }
             RpcKind::Append => {
                 let bytes = body.len();
                 let mut append = wire::decode_append(body)?;
@@ -81,6 +85,9 @@ impl Server {
             RpcKind::Vote => {
                 let rpc: VoteRequest<NodeId> = wire::decode(&body)?;
                 let (candidate, its_log) = (rpc.vote, rpc.last_log_id);
+                if !self.elections.may_vote_for(its_log) {
+                    return Err(copied());
+                }
                 let ballot = self.elections.ballot();
                 let answer = node.raft().vote(rpc.clone()).await.map_err(stopping)?;
                 ballot.end(answer.vote_granted);

@@ -38,23 +38,45 @@ pub(super) fn flip_bit(world: &mut World, slot: usize) -> Result<Ending> {
     come_back(world, slot, id, Remedy::Rejoins, Vec::new())
 }
 
-/// An older copy of the data directory is put back while the others run.
+/// An older copy of the data directory is put back: on some machines while the others run, and on the rest
+/// [amid a restart](damage_amid_restart).
 pub(super) fn roll_back(world: &mut World, slot: usize) -> Result<Ending> {
     let id = id(world, slot);
     world.crash(slot);
     let backup = world.disk(slot).back_up()?;
     world.start(slot)?;
     world.sleep(3 * WRITES)?;
+    if slot.is_multiple_of(2) {
+        let complete = crash_all(world, slot, |world| Ok(world.disk(slot).restore(backup)?))?;
+        return come_back(world, slot, id, Remedy::Wipe, complete);
+    }
     world.crash(slot);
     world.disk(slot).restore(backup)?;
-    // Only a leader can detect that the copy is old.
-    world.wait_for_leader()?;
     come_back(world, slot, id, Remedy::Wipe, Vec::new())
 }
 
 /// All nodes crash. The damaged one restarts with the two that lack the last writes, which makes a majority.
 pub(super) fn damage_amid_restart(world: &mut World, kind: Kind, slot: usize) -> Result<Ending> {
-    let (id, leader) = (id(world, slot), world.wait_for_leader()?);
+    let id = id(world, slot);
+    let complete = crash_all(world, slot, |world| {
+        match kind {
+            Kind::LoseLog => world.disk(slot).remove_log()?,
+            Kind::CutLog => world.disk(slot).with_log(|log| log.cut()),
+            _ => world.disk(slot).wipe()?,
+        }
+        Ok(())
+    })?;
+    let remedy = if kind == Kind::WipeAmidRestart { Remedy::Rejoins } else { Remedy::Wipe };
+    come_back(world, slot, id, remedy, complete)
+}
+
+/// Crashes all nodes, inflicts the damage, and starts those that lack the last writes. Returns the others but `slot`.
+fn crash_all(
+    world: &mut World,
+    slot: usize,
+    damage: impl FnOnce(&mut World) -> Result<()>,
+) -> Result<Vec<usize>> {
+    let leader = world.wait_for_leader()?;
     let mut lagging = others(world, slot);
     lagging.sort_by_key(|other| *other == leader);
     let complete = lagging.split_off(lagging.len() / 2);
@@ -62,14 +84,9 @@ pub(super) fn damage_amid_restart(world: &mut World, kind: Kind, slot: usize) ->
     world.sleep(WRITES)?;
     stop_with_entries(world, slot)?;
     complete.iter().for_each(|other| world.crash(*other));
-    match kind {
-        Kind::LoseLog => world.disk(slot).remove_log()?,
-        Kind::CutLog => world.disk(slot).with_log(|log| log.cut()),
-        _ => world.disk(slot).wipe()?,
-    }
+    damage(world)?;
     lagging.iter().try_for_each(|other| world.start(*other))?;
-    let remedy = if kind == Kind::WipeAmidRestart { Remedy::Rejoins } else { Remedy::Wipe };
-    come_back(world, slot, id, remedy, complete)
+    Ok(complete)
 }
 
 fn id(world: &World, slot: usize) -> Option<u64> {

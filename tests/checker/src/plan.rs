@@ -47,7 +47,7 @@ pub enum Kind {
     /// A member's directory is removed, and it restarts while the others are starting and one of them lacks the last
     /// writes.
     WipeAmidRestart,
-    /// A member restarts on an older copy of its directory while the others run.
+    /// A member restarts on an older copy of its directory.
     RollBack,
     /// A member restarts without its Raft log.
     LoseLog,
@@ -137,7 +137,7 @@ impl Kind {
 
     /// Whether this fault alone leaves a connected majority healthy.
     pub fn spares_a_majority(self) -> bool {
-        !matches!(self, KillAll | WipeAmidRestart | LoseLog | CutLog)
+        !matches!(self, KillAll | WipeAmidRestart | RollBack | LoseLog | CutLog)
     }
 }
 

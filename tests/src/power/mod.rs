@@ -110,6 +110,10 @@ impl Power {
                 disk.model.tear(&mut SmallRng::seed_from_u64(seed ^ node.id));
             }
             disk.model.store();
+            // Unlike a real cut, that has given every file a new inode, as in a copy.
+            for stamp in ["data/stamp", "data/stamp-recent"] {
+                let _ = fs::remove_file(node.dir.join(stamp));
+            }
             disk.model = FileSystem::load(&node.dir);
             disk.control.set(Field::IgnoresSyncs, 0);
             fs::write(journal, "").unwrap();

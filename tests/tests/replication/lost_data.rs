@@ -14,7 +14,7 @@ use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::process::Process;
 
-use crate::copy_dir;
+use crate::{copy_dir, roll_back_disk};
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
 /// For tests of the refusal that a wiped member gets if it may not rejoin under a new id.
@@ -238,7 +238,7 @@ fn a_member_with_an_intact_storage_but_a_lost_or_truncated_log_does_not_vote() {
         damage(&dir);
         let said = refused(&cluster, 0);
         assert!(said.contains(sentence), "{what}: {said}");
-        copy_dir(&whole, &dir);
+        roll_back_disk(&whole, &dir);
     }
     // With its directory restored, the node rejoins, and the acknowledged write is present.
     cluster.launch(0);

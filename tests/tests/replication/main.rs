@@ -6,6 +6,7 @@ mod checkpoints;
 mod clocks;
 mod cold;
 mod consistency;
+mod copies;
 mod crashes;
 mod endurance;
 mod faults;
@@ -43,6 +44,14 @@ use std::process::Command;
 fn copy_dir(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);
     assert!(Command::new("cp").arg("-aT").args([from, to]).status().unwrap().success());
+}
+
+/// Like `copy_dir`, for a data directory that cannot be recognized as a copy, as after the rollback of a disk.
+fn roll_back_disk(from: &Path, to: &Path) {
+    copy_dir(from, to);
+    for stamp in ["stamp", "stamp-recent"] {
+        std::fs::remove_file(to.join(stamp)).unwrap();
+    }
 }
 
 /// Writes incompressible values of 1 MiB each.

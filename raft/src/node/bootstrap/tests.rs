@@ -21,6 +21,7 @@ fn introduction(id: NodeId, term: u64, stage: Stage, asker: RequesterInfo) -> An
         vote: Vote::new_committed(term, id),
         stage,
         asker,
+        standing: None,
     })
 }
 
@@ -31,6 +32,7 @@ fn empty(id: NodeId) -> Answer {
         vote: Vote::default(),
         stage,
         asker: RequesterInfo::default(),
+        standing: None,
     })
 }
 
@@ -42,7 +44,13 @@ fn member(id: NodeId, term: u64, leads: bool, asker: RequesterInfo) -> Answer {
 fn follower(id: NodeId, term: u64) -> Answer {
     let stage = Stage::Member { leads: false, voters: vec![beginning().members] };
     let vote = Vote::new_committed(term, 2);
-    Answer::Given(Introduction { data: DataId(u128::from(id)), vote, stage, asker: RequesterInfo::default() })
+    Answer::Given(Introduction {
+        data: DataId(u128::from(id)),
+        vote,
+        stage,
+        asker: RequesterInfo::default(),
+        standing: None,
+    })
 }
 
 fn leader(id: NodeId, term: u64) -> Answer {

@@ -2,7 +2,8 @@
 //!
 //! A node that is still opening its data does not answer, because its state is not known yet. The caller waits for it.
 
-use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
+use crate::election::state::Trust;
+use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage, Standing};
 use crate::replica::Replica;
 use crate::types::{LogId, NodeId};
 
@@ -19,7 +20,7 @@ pub(super) fn introduce_to(
     asker: NodeId,
 ) -> Introduction {
     let removed = replica.has_removed(asker);
-    let applied = replica.applied();
+    let (applied, standing) = (replica.applied(), Some(Box::new(standing(replica))));
     let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     let membership = metrics.membership_config.membership();
@@ -39,5 +40,11 @@ pub(super) fn introduce_to(
             Stage::Member { leads, voters: membership.get_joint_config().clone() }
         }
     };
-    Introduction { data: replica.log.data(), vote: replica.vote(), stage, asker }
+    Introduction { data: replica.log.data(), vote: replica.vote(), stage, asker, standing }
+}
+
+pub(super) fn standing(replica: &Replica) -> Standing {
+    let is_copy = replica.elections.trust() != Trust::OwnLog;
+    let membership = replica.leadership.metrics().membership_config.membership().clone();
+    Standing { last: replica.log.last_log_id(), membership, is_copy }
 }

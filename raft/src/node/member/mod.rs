@@ -24,6 +24,7 @@
 //! | [`responder`] | answers peers that compare or rebuild their replica |
 //! | [`apply_lag`] | task: measures how far the storage is behind the log |
 //! | [`comparison`] | task: detects diverged data |
+//! | [`confirmation`] | task: holds back a copied data directory, and stamps the original |
 //! | [`coordinator`] | task: runs comparisons of all content |
 //! | [`disk_watch`] | task: decides which writes there is disk space for |
 //! | [`majority`] | task: detects loss of contact with the majority |
@@ -40,6 +41,7 @@ mod changes;
 mod cluster_access;
 mod cluster_map;
 pub(crate) mod comparison;
+mod confirmation;
 mod coordinator;
 mod disk_watch;
 mod inbound;

@@ -17,7 +17,7 @@ use super::responder::Responder;
 use super::scrub::Scrubber;
 use super::watchdog::Watchdog;
 use super::{
-    Member, announce, coordinator, disk_watch, majority, pacing, report, spawn, timekeeper,
+    Member, announce, confirmation, coordinator, disk_watch, majority, pacing, report, spawn, timekeeper,
 };
 use crate::consensus::{ConsensusDeps, RaftConsensus};
 use crate::election::leadership::Leadership;
@@ -168,6 +168,7 @@ impl Member {
         commits: Arc<Commits>,
         suspect_snapshot: Arc<Notify>,
     ) -> Arc<Self> {
+        confirmation::check(&shared);
         let replica = || Arc::clone(&shared);
         let (reads, cluster_map) = (Reads::new(replica()), Arc::new(ClusterMap::new(replica())));
         let resignation = Arc::new(Resignation::new(replica()));
@@ -231,6 +232,7 @@ impl Member {
             spawn(watchdog.run()),
             spawn(majority::run(replica(), Arc::clone(&self.reads))),
             spawn(comparison.run()),
+            spawn(confirmation::run(replica())),
             spawn(coordinator::run(replica())),
             spawn(repair::task::run(replica())),
         ]);

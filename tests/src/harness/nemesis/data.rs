@@ -2,8 +2,7 @@
 //!
 //! Under its old id, such a node could help elect a leader that lacks an acknowledged write, so it must be rejected or
 //! recover safely. [`Damaged`] restarts it at the worst moment: all nodes are killed, and it is started together with
-//! only the nodes that lack the latest writes. A node that was rolled back to an older copy instead restarts while the
-//! others have a leader, because only they can detect the loss.
+//! only the nodes that lack the latest writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -172,14 +171,7 @@ impl Damaged {
 impl Fault for Damaged {
     fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
         if self.damage == Damage::Older {
-            // The directory itself does not reveal a rollback, so peers that know the node's progress must stay up.
             self.keep_copy(deployment)?;
-            deployment.until_answered(100)?;
-            kill(deployment, self.slot)?;
-            self.inflict(deployment)?;
-            // Without a leader, the node could help elect one that lacks entries that the node had acknowledged.
-            deployment.wait_for_leader()?;
-            return deployment.launch(self.slot);
         }
         let leader = deployment.wait_for_leader()?;
         let mut others = deployment.members();

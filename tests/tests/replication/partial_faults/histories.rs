@@ -1,11 +1,11 @@
-//! An older copy of a member helps to elect a leader that lacks an acknowledged write.
+//! A member whose disk was rolled back helps to elect a leader that lacks an acknowledged write.
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
 use super::wait_for_alarm;
-use crate::copy_dir;
+use crate::{copy_dir, roll_back_disk};
 
 const CONFLICT: &str = "has a history that conflicts with its cluster's";
 
@@ -32,7 +32,7 @@ fn fork() -> (Cluster, usize) {
     cluster.settle();
     cluster.kill(b);
     cluster.stop(a);
-    copy_dir(&older, &cluster.data_dir(b));
+    roll_back_disk(&older, &cluster.data_dir(b));
     cluster.launch(b);
     cluster.launch(c);
     let leader = cluster.leader();
@@ -95,7 +95,7 @@ fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     cluster.stop(2);
     cluster.kill(0);
     for (index, older) in older.iter().enumerate() {
-        copy_dir(older, &cluster.data_dir(index));
+        roll_back_disk(older, &cluster.data_dir(index));
         cluster.launch(index);
     }
     (0..40).for_each(|_| write(&cluster, "INCR n"));
