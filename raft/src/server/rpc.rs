@@ -34,7 +34,12 @@ impl Server {
             return Err(fenced());
         }
         Ok(match question {
-            RpcKind::Append | RpcKind::Confirm if self.elections.trust() == Trust::Nothing => {
+            RpcKind::Append if self.elections.trust() == Trust::Nothing => {
+                let append = wire::decode_append(body)?;
+                node.check_log(append.rpc.vote, append.matched).map_err(stopping)?;
+                return Err(copied());
+            }
+            RpcKind::Confirm if self.elections.trust() == Trust::Nothing => {
                 return Err(copied());
             }
             RpcKind::Append => {

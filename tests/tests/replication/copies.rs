@@ -9,7 +9,7 @@ use tests::cli::{self, succeeded, text};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
-use crate::partial_faults::{wait_for_alarm, wait_for_no_alarm};
+use crate::partial_faults::wait_for_no_alarm;
 
 const ALARM: &str = "copied-directory";
 const MOVE: &str = "cp -a data copy; rm -r data; mv copy data";
@@ -29,10 +29,16 @@ fn three(engine: Engine) -> Cluster {
     cluster
 }
 
+fn wait_for_alarm(cluster: &Cluster, index: usize, detail: &str) {
+    cluster.wait_for_status(index, detail, |status| {
+        status.alarms.iter().any(|alarm| alarm.name == ALARM && alarm.detail.contains(detail))
+    });
+}
+
 /// Asserts that the running nodes elect no leader, and that `copy` says for which node it waits.
 fn assert_waits(cluster: &Cluster, copy: usize, absent: usize) {
     let awaited = format!("waits for nodes [{}]", absent + 1);
-    wait_for(&awaited, || wait_for_alarm(cluster, copy, copy, ALARM).contains(&awaited));
+    wait_for_alarm(cluster, copy, &awaited);
     sleep(ELECTION);
     for index in cluster.running() {
         assert_eq!(cluster.status(index).unwrap().leader, None);
@@ -106,7 +112,7 @@ fn a_cluster_of_copies_starts_once_all_voters_are_up() {
     cluster.kill_all();
     (0..3).for_each(|index| shell(&cluster, index, MOVE));
     (0..2).for_each(|index| cluster.launch(index));
-    wait_for_alarm(&cluster, 0, 0, ALARM);
+    wait_for_alarm(&cluster, 0, "waits for nodes [3]");
     cluster.launch(2);
     assert_eq!(cluster.get(cluster.leader(), "k").as_deref(), Some("old"));
     (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
@@ -136,7 +142,7 @@ fn a_copy_gives_no_quorum_to_a_lone_leader_and_can_be_recovered() {
     [moved, dead].into_iter().for_each(|index| cluster.kill(index));
     shell(&cluster, moved, MOVE);
     cluster.launch(moved);
-    wait_for_alarm(&cluster, moved, moved, ALARM);
+    wait_for_alarm(&cluster, moved, &format!("waits for nodes [{}]", dead + 1));
     assert!(ask::<()>(&mut cluster.connect(leader), "SET other v").is_err());
     cluster.kill_all();
     succeeded(cluster.offline_command(moved, "recover").arg("--unsafe").output().unwrap());

@@ -28,7 +28,7 @@ impl Refusal {
         let applied = self.replica.applied();
         let end = self.replica.log.last_log_id().max(applied).map_or(0, |last| last.index);
         // A later leader may have truncated the log, but would have changed this node's vote first.
-        if matched <= end || self.replica.vote() != leader {
+        if matched <= end || self.replica.vote().leader_id > leader.leader_id {
             return Ok(());
         }
         let how = longer_log(leader.leader_id.node_id, matched, end);
