@@ -230,8 +230,7 @@ fn clock_steps_around_the_warning_and_offset_limits() {
 
 /// The leader of three, at the start of its log. Each follower's clock is ahead, and its report late, by these times.
 fn leader_hearing(own: Millis, followers: [(Millis, Millis); 2]) -> (State, Now) {
-    let mut state = State { needed: 1, ..State::default() };
-    state.next(right(secs(0)));
+    let mut state = State { needed: 1, anchor: Some(Anchor { log: START, at: secs(0) }), ..State::default() };
     let said = |(ahead, late): (Millis, Millis)| ClockReport {
         wall: shifted(START, ahead - late),
         log: Some(shifted(START, -late)),
