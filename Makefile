@@ -7,7 +7,7 @@ PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
 CONSOLE_ENV ?= $(HOME)/.cache/kiwi-raft/console
 
-export PATH := $(PATH):$(HOME)/.cache/kiwi-raft/nextest/bin
+export PATH := $(HOME)/.cache/kiwi-raft/nodejs/bin:$(PATH):$(HOME)/.cache/kiwi-raft/nextest/bin
 
 CARGO = scripts/test-env cargo
 PHASE = scripts/phase
@@ -170,7 +170,7 @@ lint-console: console-tools
 	  cmp $(NODE_PATH)/uplot/$$file proxy/console/vendor/$${file#dist/} || exit 1; \
 	done
 	$(NODE_PATH)/.bin/eslint --config tests/console/eslint.config.cjs proxy/console tests/console
-	$(NODE_PATH)/.bin/tsc --project tests/console --baseUrl $(NODE_PATH) --typeRoots $(NODE_PATH)/@types
+	$(NODE_PATH)/.bin/tsc --project tests/console --typeRoots $(NODE_PATH)/@types,$(NODE_PATH)
 	node --test tests/console/logic.test.mjs
 
 test-console: console-tools

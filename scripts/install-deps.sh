@@ -3,7 +3,7 @@
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
 #   install-deps.sh test     also redis-server, redis-cli, Python and cargo-nextest
-#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node with npm, HAProxy, twemproxy, Sidekiq, Predis,
+#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node.js 26, HAProxy, twemproxy, Sidekiq, Predis,
 #                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 #   install-deps.sh build-dist  also redis-benchmark, which trains the profile
@@ -22,6 +22,12 @@ need_command() { command -v "$1" >/dev/null 2>&1 || packages+=("$2"); }
 need_redis() {
     need_command redis-server redis-server
     need_command redis-cli redis-tools
+}
+
+# Debian's and Ubuntu's are too old. The Makefile puts this directory on the PATH.
+need_node() {
+    node --eval 'process.exit(Number(parseInt(process.versions.node) < 26))' 2>/dev/null ||
+        "$(dirname "$0")/conda-install" "$HOME/.cache/kiwi-raft/nodejs" 'nodejs>=26'
 }
 
 need_libclang() {
@@ -66,8 +72,7 @@ case $what in
         need_command openssl openssl
         [ -x /usr/sbin/dnsmasq ] || packages+=(dnsmasq-base)
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
-        need_command node nodejs
-        need_command npm npm
+        need_node
         [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
         [ -x /usr/sbin/nutcracker ] || packages+=(nutcracker)
         ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)

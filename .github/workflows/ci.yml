@@ -12,6 +12,7 @@ jobs:
         with:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
+      - run: rustup update stable
       - uses: actions/cache@v4
         with:
           path: ~/.cache/kiwi-raft

@@ -8,6 +8,10 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
+      - run: rustup update stable
       - uses: actions/cache@v4
         with:
           path: ~/.cache/kiwi-raft

@@ -1,7 +1,7 @@
 //! Runs every target on its seeds: intact, truncated at each offset, with each byte changed, and randomly mutated.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Mutations of each seed.
 const MUTATIONS: usize = 50_000;

@@ -35,7 +35,7 @@ class MetricChart extends HTMLElement {
     this.period = undefined;
     this.#plot = new uPlot(this.#options(), [[], ...this.chart.lines.map(() => [])], this);
     this.#resizes.observe(this);
-    this.onkeydown = (event) => this.#move(event);
+    this.onkeydown = (/** @type {KeyboardEvent} */ event) => this.#move(event);
     this.onblur = () => this.#plot?.setCursor({ left: -10, top: -10 });
     this.#showValues();
   }

@@ -2,6 +2,7 @@
 //! membership, the IDs of all past members, and the cluster version.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 
 use adapter::Position;
 use adapter::snapshot::{self, Origin};
@@ -39,10 +40,10 @@ pub(crate) struct AppliedMetadata {
 pub enum MarkError {
     /// The position cannot be encoded.
     #[error("the position cannot be encoded: {0}")]
-    Unencodable(postcard::Error),
+    Unencodable(postcard::SerializerError<Infallible, Infallible>),
     /// The position cannot be decoded.
     #[error("the storage's position is not a Raft log position: {0}")]
-    Malformed(postcard::Error),
+    Malformed(postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>),
     /// The position's index differs from the index in its metadata.
     #[error("the storage's position is {position} and its mark says {mark}")]
     OtherIndex {
@@ -125,15 +126,15 @@ impl AppliedMetadata {
     /// Encodes the mark as an adapter position.
     pub(crate) fn position(&self) -> Result<Position, MarkError> {
         let failed = MarkError::Unencodable;
-        let mut mark = postcard::to_stdvec(&(&self.applied, &self.membership)).map_err(failed)?;
-        mark.extend(postcard::to_stdvec(&self.used).map_err(failed)?);
+        let mut mark = postcard::to_vec(&(&self.applied, &self.membership)).map_err(failed)?;
+        mark.extend(postcard::to_vec(&self.used).map_err(failed)?);
         // Version 1 has no chunked writes, and its format omits this part.
         if self.version > version::FIRST || self.upload.is_some() {
-            mark.extend(postcard::to_stdvec(&(self.version, self.upload)).map_err(failed)?);
+            mark.extend(postcard::to_vec(&(self.version, self.upload)).map_err(failed)?);
         }
         if self.version >= version::WITH_TICKETS {
-            mark = postcard::to_extend(&self.tickets, mark).map_err(failed)?;
-            mark.extend(postcard::to_stdvec(&self.history).map_err(failed)?);
+            postcard::to_extend(&self.tickets, &mut mark).map_err(failed)?;
+            mark.extend(postcard::to_vec(&self.history).map_err(failed)?);
         }
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }
@@ -215,8 +216,8 @@ mod tests {
         let mut mark = AppliedMetadata { applied: *membership.log_id(), ..AppliedMetadata::default() };
         mark.set_membership(membership.clone());
         let first = mark.position().unwrap();
-        let mut before = postcard::to_stdvec(&(membership.log_id(), &membership)).unwrap();
-        before.extend(postcard::to_stdvec(&mark.used).unwrap());
+        let mut before = postcard::to_vec(&(membership.log_id(), &membership)).unwrap();
+        before.extend(postcard::to_vec(&mark.used).unwrap());
         assert_eq!(first.mark, before);
         assert_eq!(AppliedMetadata::of(&first).unwrap().version, version::FIRST);
         mark.version = 300;
@@ -226,7 +227,7 @@ mod tests {
     #[test]
     fn a_mark_without_used_ids_treats_its_members_as_used() {
         let membership = members(7, &[1, 2]);
-        let mark = postcard::to_stdvec(&(membership.log_id(), &membership)).unwrap();
+        let mark = postcard::to_vec(&(membership.log_id(), &membership)).unwrap();
         let read = AppliedMetadata::of(&Position { index: 7, mark: mark.into() }).unwrap();
         assert_eq!(read.used, BTreeSet::from([1, 2]));
     }

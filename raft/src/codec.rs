@@ -64,7 +64,7 @@ pub fn encode_entry(entry: &Entry, out: &mut BytesMut) {
         EntryPayload::Membership(membership) => {
             // Serializing maps of integers and strings to memory cannot fail. If it did, every decoder would reject the
             // empty body.
-            frame(entry.log_id, MEMBERSHIP, &postcard::to_stdvec(membership).unwrap_or_default(), out);
+            frame(entry.log_id, MEMBERSHIP, &postcard::to_vec(membership).unwrap_or_default(), out);
         }
     }
 }

@@ -171,8 +171,8 @@ mod tests {
     #[test]
     fn a_peer_with_the_default_target_is_stored_as_two_plain_addresses() {
         let peer = Peer { raft: "a:1".to_owned(), resp: "b:2".to_owned(), ..Peer::default() };
-        let before = postcard::to_stdvec(&("a:1", "b:2")).unwrap();
-        assert_eq!(postcard::to_stdvec(&peer).unwrap(), before);
+        let before = postcard::to_vec(&("a:1", "b:2")).unwrap();
+        assert_eq!(postcard::to_vec(&peer).unwrap(), before);
         assert_eq!(postcard::from_bytes::<Peer>(&before).unwrap(), peer);
     }
 
@@ -181,12 +181,12 @@ mod tests {
         for target in [TargetRole::Voter, TargetRole::Learner, TargetRole::Gone, TargetRole::ReplacedBy(7)] {
             for (resp, data) in [("", None), ("b:2", None), ("", Some(DataId(7))), ("b:2", Some(DataId(7)))] {
                 let peer = Peer { raft: "a:1".to_owned(), resp: resp.to_owned(), target, data };
-                let stored = postcard::to_stdvec(&peer).unwrap();
+                let stored = postcard::to_vec(&peer).unwrap();
                 assert_eq!(postcard::from_bytes::<Peer>(&stored).unwrap(), peer);
             }
         }
         for newer in ["b:2 emperor", "b:2 data=7", "b:2 gone soon=1"] {
-            let newer = postcard::to_stdvec(&("a:1", newer)).unwrap();
+            let newer = postcard::to_vec(&("a:1", newer)).unwrap();
             assert!(postcard::from_bytes::<Peer>(&newer).is_err());
         }
     }

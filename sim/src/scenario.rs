@@ -8,7 +8,7 @@ use std::time::Duration;
 use checker::failure::{Failure, Result};
 use checker::plan::{Kind, Plan};
 use raft::host::{self, Bug};
-use rand::Rng;
+use rand::RngExt;
 
 use crate::nemesis::script::Script;
 use crate::trace::{self, Trace};

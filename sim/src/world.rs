@@ -10,7 +10,7 @@ use conf::ClusterConfig;
 use raft::host::Bug;
 use raft::status::{NodeStatus, Role};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 

@@ -15,7 +15,7 @@ import { Demo, PATIENCE_MS, waitFor } from './demo.mjs';
 /** @typedef {import('playwright-core').Page} Page */
 
 // Unlike `import`, `require` searches NODE_PATH.
-/** @type {import('playwright-core')} */
+/** @type {typeof import('playwright-core')} */
 const { chromium } = createRequire(import.meta.url)('playwright-core');
 
 const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];

@@ -7,7 +7,7 @@ use std::time::Duration;
 use adapter::Reply;
 use adapter::command;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};

@@ -34,12 +34,14 @@ pub fn binary() -> PathBuf {
 
 /// A binary of this workspace: the optimized one in `BIN_DIR`, or the one that is built beside the tests.
 pub fn beside_tests(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let deps = test.parent().unwrap();
-    let dir = if deps.ends_with("deps") { deps.parent().unwrap() } else { deps };
-    let path = std::env::var_os("BIN_DIR").map_or_else(|| dir.to_owned(), PathBuf::from).join(name);
-    assert!(path.exists(), "{} is missing: run `cargo build`, or use `make t`", path.display());
-    path
+    let path = match std::env::var_os("BIN_DIR") {
+        Some(dir) => Some(Path::new(&dir).join(name)).filter(|path| path.is_file()),
+        // Cargo keeps a test some levels below the binaries, and does not promise how many.
+        None => {
+            std::env::current_exe().unwrap().ancestors().map(|dir| dir.join(name)).find(|path| path.is_file())
+        }
+    };
+    path.unwrap_or_else(|| panic!("{name} is missing: run `cargo build`, or use `make t`"))
 }
 
 /// The `raft-proxy` binary of the previous release, which `make test-upgrade` builds.

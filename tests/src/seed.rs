@@ -1,7 +1,7 @@
 //! The seed of random tests. `.cargo/config.toml` sets a default, which proptest reads too.
 
 use rand::rngs::SmallRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 const VARIABLE: &str = "PROPTEST_RNG_SEED";
 

@@ -4,16 +4,11 @@ use std::time::SystemTime;
 
 use conf::CertificateUser;
 use rustls::pki_types::CertificateDer;
-use x509_cert::der::oid::ObjectIdentifier;
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::Decode;
 use x509_cert::ext::pkix::SubjectAltName;
-use x509_cert::ext::pkix::name::{DirectoryString, GeneralName};
-use x509_cert::name::Name;
+use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::time::Validity;
 use x509_cert::{Certificate, Version};
-
-/// The OID of the subject's common name (CN).
-const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
 /// The certificate fields that a node uses.
 #[derive(Clone, Copy, Debug)]
@@ -27,10 +22,15 @@ pub(crate) struct CertificateInfo {
 impl CertificateInfo {
     /// Parses a certificate. Returns `None` if it is malformed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let certificate = Certificate::from_der(certificate).ok()?.tbs_certificate;
-        let names = certificate.get::<SubjectAltName>().ok()?;
+        let certificate = Certificate::from_der(certificate).ok()?;
+        let certificate = certificate.tbs_certificate();
+        let names = certificate.get_extension::<SubjectAltName>().ok()?;
         let node = names.and_then(|(_, SubjectAltName(names))| names.iter().find_map(node));
-        Some(Self { validity: certificate.validity, is_version_1: certificate.version == Version::V1, node })
+        Some(Self {
+            validity: *certificate.validity(),
+            is_version_1: certificate.version() == Version::V1,
+            node,
+        })
     }
 
     pub(crate) fn expires(&self) -> SystemTime {
@@ -39,7 +39,7 @@ impl CertificateInfo {
 
     /// Why the certificate is not valid now, if it is not.
     pub(crate) fn out_of_date(&self) -> Option<String> {
-        let (now, Validity { not_before, not_after }) = (SystemTime::now(), self.validity);
+        let (now, Validity { not_before, not_after, .. }) = (SystemTime::now(), self.validity);
         if now > not_after.to_system_time() {
             return Some(format!("the certificate has expired on {not_after}"));
         }
@@ -56,27 +56,23 @@ fn node(name: &GeneralName) -> Option<u64> {
 /// The user names that a certificate may map to, in order: its common name, or each of its URI SANs.
 pub(crate) fn users(certificate: &CertificateDer<'_>, by: CertificateUser) -> Vec<String> {
     let Ok(certificate) = Certificate::from_der(certificate) else { return Vec::new() };
-    let certificate = certificate.tbs_certificate;
+    let certificate = certificate.tbs_certificate();
     let mut names = match by {
         CertificateUser::Off => Vec::new(),
-        CertificateUser::CommonName => common_name(&certificate.subject).into_iter().collect(),
-        CertificateUser::Uri => match certificate.get::<SubjectAltName>() {
+        CertificateUser::CommonName => certificate
+            .subject()
+            .common_name()
+            .iter()
+            .flatten()
+            .map(|name| name.value().into_owned())
+            .collect(),
+        CertificateUser::Uri => match certificate.get_extension::<SubjectAltName>() {
             Ok(Some((_, SubjectAltName(names)))) => names.iter().filter_map(uri).collect(),
             Ok(None) | Err(_) => Vec::new(),
         },
     };
     names.retain(|name| !name.is_empty());
     names
-}
-
-/// The subject's first common name.
-fn common_name(subject: &Name) -> Option<String> {
-    let attribute = subject.0.iter().flat_map(|part| part.0.iter()).find(|part| part.oid == COMMON_NAME)?;
-    Some(match DirectoryString::from_der(&attribute.value.to_der().ok()?).ok()? {
-        DirectoryString::PrintableString(text) => text.to_string(),
-        DirectoryString::TeletexString(text) => text.to_string(),
-        DirectoryString::Utf8String(text) => text,
-    })
 }
 
 fn uri(name: &GeneralName) -> Option<String> {

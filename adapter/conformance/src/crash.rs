@@ -8,7 +8,7 @@ use std::{env, thread};
 
 use adapter_api::OpenError;
 use adapter_api::byte_map::ByteMap;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::map::{last_batch, numbered_batch};
 use crate::{Checked, Violation, require, seeded};

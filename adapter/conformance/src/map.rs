@@ -7,7 +7,7 @@ use std::thread;
 
 use adapter_api::OpenError;
 use adapter_api::byte_map::{ByteMap, Bytes, Changes, Direction, Flow, MapView};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::{Checked, Violation, require, require_equal, seeded};

@@ -14,7 +14,7 @@ use adapter_api::{
 };
 use adapter_commands::command::expire_due;
 use adapter_memory::MemoryAdapter;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::{Checked, Violation, require, require_equal, seeded, workload};

@@ -5,7 +5,7 @@
 
 use adapter_api::ReadCall;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// The writes and the reads of each type, separated by commas.

@@ -13,7 +13,7 @@ use crate::{CostModel, Flags, LogLevel, Reply, number};
 
 type Results = mlua::Result<MultiValue>;
 /// The name and the arguments of a command.
-type Texts = SmallVec<[Text; 12]>;
+type Texts = SmallVec<Text, 12>;
 
 /// The globals that a script sees. A log entry must be replayed with those under which it was proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
     if let Err(text) = command(args, &mut texts) {
         return Ok(Err(error_table(args.lua, text.as_bytes())?));
     }
-    let slices: SmallVec<[&[u8]; 12]> = texts.iter().map(|text| &**text).collect();
+    let slices: SmallVec<&[u8], 12> = texts.iter().map(|text| &**text).collect();
     args.run.charge(COMMAND)?;
     args.run.send(slices.iter().map(|s| s.len()).sum())?;
     let (reply, work) = HOST.with(|host| (host.call(&slices), host.take_legacy_cost()));

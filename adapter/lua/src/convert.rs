@@ -176,7 +176,7 @@ enum ValueStart {
 
 /// The reply for what a script returns.
 pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Reply> {
-    let mut open: SmallVec<[Open; 4]> = SmallVec::new();
+    let mut open: SmallVec<Open, 4> = SmallVec::new();
     let mut begun = begin(lua, run, value, 0)?;
     // A table may be referenced many times and is copied each time, so the total size is checked.
     let mut size = 0;

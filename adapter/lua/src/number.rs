@@ -1,7 +1,7 @@
 //! Numbers as text, the way C and Redis write and read them.
 
 /// The text of a number.
-pub(crate) type Digits = smallvec::SmallVec<[u8; 24]>;
+pub(crate) type Digits = smallvec::SmallVec<u8, 24>;
 
 /// Lua's truncation to an integer; what does not fit becomes the smallest integer, as on x86.
 pub(crate) fn truncate(n: f64) -> i64 {

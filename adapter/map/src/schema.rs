@@ -90,7 +90,7 @@ pub(crate) fn number_to_score(number: u64) -> f64 {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    postcard::to_stdvec(value).map(Bytes::from).map_err(StorageError::engine("encode a row"))
+    postcard::to_vec(value).map(Bytes::from).map_err(StorageError::engine("encode a row"))
 }
 
 pub(crate) fn decode<'a, T: Deserialize<'a>>(value: &'a [u8]) -> Result<T> {

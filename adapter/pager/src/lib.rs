@@ -147,8 +147,8 @@ impl Pager {
             return None;
         }
         if self.content == Content::SortedSetByScore {
-            self.ties = page.chunks_exact(2).try_fold(self.ties, |(last, ties), pair| {
-                parse(&pair[1]).map(|score| (score, if score == last { ties + 1 } else { 1 }))
+            self.ties = page.as_chunks().0.iter().try_fold(self.ties, |(last, ties), [_, score]| {
+                parse(score).map(|score| (score, if score == last { ties + 1 } else { 1 }))
             })?;
         }
         let len =

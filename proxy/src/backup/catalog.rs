@@ -40,7 +40,7 @@ fn parse_stem(stem: &str) -> Option<(Point, u64)> {
     let (index, rest) = stem.split_once('-')?;
     let (time, hash) = rest.split_once('-')?;
     let point = Point { index: index.parse().ok()?, hash: u64::from_str_radix(hash, 16).ok()? };
-    Some((point, utc::parse_compact(time)?)).filter(|_| point.index < u64::MAX)
+    (point.index < u64::MAX).then_some((point, utc::parse_compact(time)?))
 }
 
 impl BackupFile {

@@ -81,7 +81,7 @@ pub(super) enum Turn {
 
 /// Postcard cannot fail on these plain types. If it did, the peer would reject the empty message.
 pub(super) fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_stdvec(value).unwrap_or_default().into()
+    postcard::to_vec(value).unwrap_or_default().into()
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

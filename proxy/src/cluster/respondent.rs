@@ -167,9 +167,9 @@ impl Responder {
                 Adoption => {
                     serde_json::to_vec(&self.adoption.report(&*self.handle.upgrade()?).await).ok()?.into()
                 }
-                Relay => postcard::to_allocvec(&relay::run_here(&*self.handle.upgrade()?, &question).await)
-                    .ok()?
-                    .into(),
+                Relay => {
+                    postcard::to_vec(&relay::run_here(&*self.handle.upgrade()?, &question).await).ok()?.into()
+                }
                 Content => {
                     serde_json::to_vec(&content::Content::of(&*self.handle.upgrade()?).await).ok()?.into()
                 }

@@ -180,7 +180,7 @@ impl Decoder {
             return Ok(Vec::new());
         }
         self.check_database(self.selection.target(database))?;
-        let call: smallvec::SmallVec<[&[u8]; 8]> = args.iter().map(|arg| &arg[..]).collect();
+        let call: smallvec::SmallVec<&[u8], 8> = args.iter().map(|arg| &arg[..]).collect();
         check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
         let spec = follow::check(&call).map_err(Link::Stopped)?;
         let refuse = |reason: &str| Err(Link::Stopped(format!("command '{}' {reason}", spec.name)));

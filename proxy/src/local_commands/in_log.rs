@@ -98,15 +98,15 @@ impl LogContext {
             return commands.push_in(self.database, args);
         }
         let prefix = prefix(&self.user, false, self.author);
-        let mut whole: SmallVec<[&[u8]; 16]> = prefix.iter().map(|arg| &arg[..]).collect();
+        let mut whole: SmallVec<&[u8], 16> = prefix.iter().map(|arg| &arg[..]).collect();
         match &self.wrapper {
             Some((at, name, argument)) => {
                 let (before, inner) = args.split_at((*at).min(args.len()));
                 for part in [before, &[name.as_bytes(), argument], inner] {
-                    whole.extend_from_slice(part);
+                    whole.extend(part);
                 }
             }
-            None => whole.extend_from_slice(args),
+            None => whole.extend(args),
         }
         // A prefixed command always names its database.
         let database = self.database.or((!prefix.is_empty()).then_some(0));

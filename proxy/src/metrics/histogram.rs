@@ -54,7 +54,7 @@ impl HistogramFn for Histogram {
         }
         let more = |bits| Some((f64::from_bits(bits) + value * count as f64).to_bits());
         // The closure always returns `Some`, so this cannot fail.
-        let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
+        let _ = self.sum.try_update(Ordering::Relaxed, Ordering::Relaxed, more);
     }
 }
 

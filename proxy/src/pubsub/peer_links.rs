@@ -156,12 +156,12 @@ impl Queue {
 
 /// Sends a member's queued calls in batches, one request at a time.
 async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
-    for number in 1.. {
+    for number in 1..u64::MAX {
         let Waiting { calls, mut askers, bytes, after, published, lost, .. } = queue.take().await;
         let count = calls.len();
         // Writing to memory does not fail.
         let request = (PeerRequest { process, number, calls }, lost.map(|lost| lost.elapsed()));
-        let question = postcard::to_allocvec(&request).unwrap_or_default();
+        let question = postcard::to_vec(&request).unwrap_or_default();
         let patience = REQUEST_TIMEOUT + Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
         let question = match after {
             0 => respondent::question(Topic::PubSub, &question),

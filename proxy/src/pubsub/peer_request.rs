@@ -88,7 +88,7 @@ impl PeerSequences {
         }
         let answers: Vec<Answer> = calls.iter().map(|call| call.answer(subscriptions)).collect();
         // Writing to memory does not fail.
-        postcard::to_allocvec(&answers).unwrap_or_default().into()
+        postcard::to_vec(&answers).unwrap_or_default().into()
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     fn question(process: u64, number: u64, message: &'static str) -> Vec<u8> {
         let publish = Call::Publish { channel: "c".into(), message: message.into(), sharded: false };
         let names = Call::Names { kind: Kind::Channel, pattern: None };
-        postcard::to_allocvec(&PeerRequest { process, number, calls: vec![publish, names] }).unwrap()
+        postcard::to_vec(&PeerRequest { process, number, calls: vec![publish, names] }).unwrap()
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
         for (number, (seconds, expected)) in (1..).zip(ages) {
             let request =
                 (PeerRequest { process: 1, number, calls: Vec::new() }, seconds.map(Duration::from_secs));
-            assert!(!heard.answer(&subscriptions, 7, &postcard::to_allocvec(&request).unwrap()).is_empty());
+            assert!(!heard.answer(&subscriptions, 7, &postcard::to_vec(&request).unwrap()).is_empty());
             assert_eq!(client.directive(), expected);
         }
     }

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 const MAX_EVICTED: usize = 100;
 
 /// Sorted connection numbers.
-pub(super) type Connections = SmallVec<[u64; 2]>;
+pub(super) type Connections = SmallVec<u64, 2>;
 type Keys = IndexMap<Box<[u8]>, Connections>;
 
 /// A key evicted from the table, and the connections that must invalidate it.
@@ -50,7 +50,7 @@ impl Table {
             if most > 0 {
                 self.evict(most - 1, evicted);
             }
-            self.keys.insert(key.into(), SmallVec::from_slice(&[connection]));
+            self.keys.insert(key.into(), SmallVec::from(&[connection]));
         }
         *self.present.entry(connection).or_default() += 1;
         self.items += 1;

@@ -39,7 +39,7 @@ impl Seen {
     /// If this fails, the next start repeats the same edits.
     async fn write(&self, directory: &Path) {
         // Writing to memory does not fail.
-        let (path, bytes) = (directory.join(RECORD), postcard::to_allocvec(self).unwrap_or_default());
+        let (path, bytes) = (directory.join(RECORD), postcard::to_vec(self).unwrap_or_default());
         if let Ok(Err(error)) = spawn_blocking(move || durable_file::write(&path, &bytes)).await {
             tracing::warn!(%error, "the state of listen.acl_file and listen.password cannot be recorded");
         }

@@ -55,7 +55,7 @@ impl CrashFile {
     }
 
     pub(crate) fn write(&self, crash: Option<Crash>) {
-        let mut bytes = postcard::to_stdvec(&crash).unwrap_or_default();
+        let mut bytes = postcard::to_vec(&crash).unwrap_or_default();
         bytes.resize(RECORD_BYTES, 0);
         bytes.extend(self.checksum(&bytes));
         if let Err(error) = self.file.write_all_at(&bytes, 0) {

@@ -50,11 +50,10 @@ pub(crate) fn encode_label(groups: &[CommandBuffer], tickets: &[Option<Ticket>])
         )
     };
     let tags: Vec<(u32, Tag)> = groups.iter().zip(tickets).map(tag).collect();
+    let mut label = Vec::with_capacity(size_of::<Ticket>() + 2 * tags.len());
     // Writing to memory does not fail.
-    Some(
-        postcard::to_extend(&tags, Vec::with_capacity(size_of::<Ticket>() + 2 * tags.len()))
-            .unwrap_or_default(),
-    )
+    postcard::to_extend(&tags, &mut label).ok()?;
+    Some(label)
 }
 
 /// The groups that a label describes, unless it is malformed.

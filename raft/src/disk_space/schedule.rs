@@ -29,7 +29,7 @@ impl Schedule {
 
     pub(super) fn note_write(&self, bytes: u64) {
         let spend = |left: u64| (left > 0).then(|| left.saturating_sub(bytes));
-        if self.allowance.fetch_update(Relaxed, Relaxed, spend).is_ok_and(|left| left <= bytes) {
+        if self.allowance.try_update(Relaxed, Relaxed, spend).is_ok_and(|left| left <= bytes) {
             self.due.notify_one();
         }
     }

@@ -58,8 +58,7 @@ impl Database {
     pub(super) fn create_empty(path: &Path, data: DataId) -> Result<(), OpenError> {
         let database = Self::open(path)?;
         let (mut batch, mut synced) = (WriteBatch::default(), WriteOptions::default());
-        for (key, value) in
-            [("format", postcard::to_stdvec(&WITH_SEGMENTS)), ("data", postcard::to_stdvec(&data))]
+        for (key, value) in [("format", postcard::to_vec(&WITH_SEGMENTS)), ("data", postcard::to_vec(&data))]
         {
             batch.put_cf(
                 database.family(META)?,

@@ -62,7 +62,7 @@ impl Old {
     }
 
     fn set(&self, key: &str, value: &impl Serialize) {
-        self.db.put_cf(self.db.cf_handle("meta").unwrap(), key, postcard::to_stdvec(value).unwrap()).unwrap();
+        self.db.put_cf(self.db.cf_handle("meta").unwrap(), key, postcard::to_vec(value).unwrap()).unwrap();
     }
 
     fn batch(&self, entries: &[Entry]) -> WriteBatch {

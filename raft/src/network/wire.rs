@@ -38,7 +38,7 @@ const APPEND_HEADER: usize = 17 + 25 + 25 + 8 + 4;
 pub(crate) struct Malformed(pub(crate) String);
 
 /// Finds an entry or previous log ID from a later leader than the request's vote. A deposed leader may read its
-/// successor's entries from its own log before it notices (openraft 0.9.25). Sent under its own vote, they would count
+/// successor's entries from its own log before it notices (openraft 0.9.26). Sent under its own vote, they would count
 /// as entries that it has replicated.
 pub(crate) fn newer_than_vote(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     let ids = rpc.entries.iter().map(|entry| entry.log_id).chain(rpc.prev_log_id);
@@ -179,7 +179,7 @@ pub(crate) fn decode_groups(mut body: &[u8]) -> Result<Vec<Forwarded>, Malformed
 /// Encodes with postcard, which cannot fail for these plain data types. If it did, the peer would reject the empty
 /// body.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 /// Decodes with postcard.

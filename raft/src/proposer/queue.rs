@@ -189,7 +189,7 @@ impl Queue {
     pub(super) fn reserve(&self, group: &CommandBuffer, most: usize) -> Option<Reserved> {
         let (bytes, commands) = (group.bytes().len(), group.count() as usize);
         let fits = |used: usize| (used == 0 || used + bytes <= most).then_some(used + bytes);
-        self.in_flight.bytes.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;
+        self.in_flight.bytes.try_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;
         self.in_flight.commands.fetch_add(commands, Ordering::Relaxed);
         Some(Reserved { bytes, commands, totals: Arc::clone(&self.in_flight) })
     }

@@ -60,7 +60,7 @@ impl Consensus for Script {
         _: &[Instant],
     ) -> Vec<Outcome> {
         self.tickets.lock().unwrap().extend(tickets.iter().flatten());
-        if self.lost.fetch_update(SeqCst, SeqCst, |lost| lost.checked_sub(1)).is_ok() {
+        if self.lost.try_update(SeqCst, SeqCst, |lost| lost.checked_sub(1)).is_ok() {
             std::future::pending::<()>().await;
         }
         self.forwards.acquire().await.unwrap().forget();

@@ -37,7 +37,7 @@ impl Watermark {
     /// The state machine has reached this index.
     pub(crate) fn reached(&self, index: u64) {
         let is_met = |required| (1..=index).contains(&required).then_some(0);
-        let _ = self.required.fetch_update(Ordering::SeqCst, Ordering::SeqCst, is_met);
+        let _ = self.required.try_update(Ordering::SeqCst, Ordering::SeqCst, is_met);
     }
 
     /// Whether the storage lacks entries that reads must see.

@@ -235,7 +235,7 @@ fn is_part(path: &Path, snapshot: &Path) -> bool {
 
 /// `magic | crc u32 of the rest | postcard`
 fn encode_meta(meta: &Meta) -> io::Result<Vec<u8>> {
-    let body = postcard::to_stdvec(meta).map_err(io::Error::other)?;
+    let body = postcard::to_vec(meta).map_err(io::Error::other)?;
     let crc = crc32c::crc32c(&body).to_le_bytes();
     Ok([MAGIC.as_slice(), &crc, &body].concat())
 }

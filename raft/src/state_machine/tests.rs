@@ -72,7 +72,7 @@ impl Snapshot for RecordedSnapshot {
     ) -> Result<Digest, adapter::StorageError> {
         // Leave time for concurrent writes.
         std::thread::sleep(std::time::Duration::from_millis(20));
-        let bytes = postcard::to_stdvec(&self.1).unwrap();
+        let bytes = postcard::to_vec(&self.1).unwrap();
         let mut writer = SnapshotWriter::new(out, &origin.header(self.0))?;
         writer.begin_key(&KeyHead { kind: Kind::String, deadline: None, revision: 0 }, b"content")?;
         writer.string_chunk(&bytes)?;
@@ -134,8 +134,7 @@ impl Adapter for RecordingAdapter {
     }
 
     fn retryable_snapshot(&self) -> Result<Box<dyn Snapshot>, adapter::StorageError> {
-        match self.cancellations.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
-        {
+        match self.cancellations.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)) {
             Ok(_) => Err(adapter::StorageError::engine("finish a snapshot")("it was canceled")),
             Err(_) => self.snapshot(),
         }

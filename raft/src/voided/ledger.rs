@@ -74,7 +74,8 @@ impl State {
     }
 
     fn encode(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?;
+        let mut bytes = MAGIC.to_vec();
+        postcard::to_extend(self, &mut bytes).map_err(io::Error::other)?;
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         Ok(bytes)
     }

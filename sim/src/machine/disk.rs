@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use adapter::memory::MemoryAdapter;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -84,7 +84,7 @@ impl Host for ProcessHost {
     }
 
     fn random(&self) -> u64 {
-        rand::Rng::random(&mut *crate::lock(&self.random))
+        rand::RngExt::random(&mut *crate::lock(&self.random))
     }
 
     fn bug(&self) -> Option<Bug> {

@@ -15,7 +15,7 @@ use adapter::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use checker::failure::Failure;
-use rand::Rng;
+use rand::RngExt;
 
 use super::Machine;
 use super::disk::{Disk, create_directory};

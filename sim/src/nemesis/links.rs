@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use checker::plan::Kind;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::others;

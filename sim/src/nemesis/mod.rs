@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use checker::failure::{Failure, Result};
 use checker::plan::{Kind, Planned, Round, Target};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use crate::machine::disk::Condition;

@@ -9,7 +9,7 @@ use checker::failure::{Failure, Result};
 use checker::history::Outcome;
 use raft::Consistency;
 use raft::health::Alarm;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{operator, others};
 use crate::machine::storage::POISON;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use checker::failure::Result;
 use checker::plan::Kind;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::{Ending, Undo, links, operator, pause, step_clock};

@@ -8,7 +8,7 @@ use checker::expiry::{self, ExpiryOperation};
 use checker::levels::{self, Level, LevelOperation};
 use checker::register::{self, RegisterOperation};
 use raft::Consistency;
-use rand::Rng;
+use rand::RngExt;
 
 use super::client::{Client, Command, number};
 

@@ -9,7 +9,7 @@ use checker::failure::Failure;
 use checker::history::{Operation, Outcome};
 use raft::{Consistency, Handle, ProposeError};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};

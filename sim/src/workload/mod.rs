@@ -25,7 +25,7 @@ use checker::history::History;
 use checker::levels::LevelOperation;
 use checker::register::RegisterOperation;
 use checker::{Verdict, collections, expiry, levels, register};
-use rand::Rng;
+use rand::RngExt;
 
 use self::client::{Client, Command, number, text};
 use crate::world::{Task, World};

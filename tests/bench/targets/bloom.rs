@@ -1,7 +1,7 @@
 //! The CPU time of `BF.ADD` on a large and on a small filter, each on its own node.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis::{RedisResult, cmd};
 use tests::ask::connect;
 use tests::process::cpu_seconds;

@@ -4,7 +4,7 @@ use std::thread::scope;
 use std::time::Instant;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis::{RedisResult, cmd};
 use tests::ask::connect;
 use tests::engine::Engine;

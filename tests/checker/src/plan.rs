@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// While one fault spares a majority, writes must never pause for this long.
 pub const PROGRESS: Duration = Duration::from_secs(5);

@@ -43,7 +43,7 @@ pub(super) fn hset(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
         return store.run(args);
     }
     let mut added = 0;
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         store.begin_part();
         added += integer(&store.run(&[head, pair].concat())?);
     }
@@ -57,8 +57,8 @@ pub(super) fn mset(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
         return store.run(args);
     }
     for instance in 0..store.instances() {
-        let is_here = |pair: &&[&[u8]]| slot::instance(pair[0], store.instances()) == instance;
-        let here: Vec<&[u8]> = pairs.chunks_exact(2).filter(is_here).flatten().copied().collect();
+        let is_here = |pair: &&[&[u8]; 2]| slot::instance(pair[0], store.instances()) == instance;
+        let here: Vec<&[u8]> = pairs.as_chunks::<2>().0.iter().filter(is_here).flatten().copied().collect();
         if !here.is_empty() {
             store.begin_part();
             store.run(&[name, &here].concat())?;

@@ -27,7 +27,7 @@ pub(super) fn zadd(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let plain = store.has(Fault::SortedSets);
     let mut kept = head.to_vec();
     let mut met = HashSet::new();
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         let score = arg::float(pair[0])?;
         if plain && !score.is_finite() {
             return Err(text::NOT_FLOAT);

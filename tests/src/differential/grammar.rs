@@ -4,7 +4,7 @@
 //! `[ a ]` is optional, `( a | b )` is a choice, `{ a }` repeats one to three times, and everything else is literal.
 //! One call in eight is then mutated by removing, duplicating or replacing an argument.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 

@@ -3,7 +3,7 @@
 //! Each class is small, so that calls collide on keys, members and scores. The classes include empty, binary, boundary
 //! and invalid values. None causes a large allocation in a server.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 

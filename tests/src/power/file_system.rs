@@ -8,7 +8,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::inode::{Change, Inode};
 use super::journal::{Operation, Record};
@@ -115,7 +115,7 @@ impl FileSystem {
     }
 
     /// Makes a random part of the unsynced changes durable.
-    pub(super) fn tear(&mut self, rng: &mut impl Rng) {
+    pub(super) fn tear(&mut self, rng: &mut impl RngExt) {
         self.inodes.iter_mut().for_each(|inode| inode.tear(rng));
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ffi::OsString;
 
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 
 /// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
@@ -64,7 +64,7 @@ impl Inode {
 
     /// Makes a random part of the changes durable. A directory keeps a prefix of them. A file keeps a prefix of the
     /// appended bytes, and each overwritten sector keeps any of its versions.
-    pub(super) fn tear(&mut self, rng: &mut impl Rng) {
+    pub(super) fn tear(&mut self, rng: &mut impl RngExt) {
         let first_lost = self.pending.get(rng.random_range(0..=self.pending.len()));
         let covered = first_lost.map_or(usize::MAX, |(position, _)| *position);
         let (durable, mut stale_sectors) = (self.data.len(), HashSet::new());

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::differential::compare::{self, Rule};
 use tests::differential::content::{self, Value};
 use tests::differential::grammar::{self, RULES};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::ask::{ask, connect, wait_for, words};
 use tests::cluster::Cluster;
 use tests::differential::{Call, show, storage};

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::differential::compare::{self, Rule};
 use tests::differential::grammar::{self, RULES};
 use tests::differential::resp::Frame;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis::{RedisResult, Value};
 use tests::ask::ask;
 use tests::cluster::Cluster;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use rand::rngs::SmallRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use redis::{Connection, FromRedisValue, cmd};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis::{Connection, RedisResult, Value};
 use tests::ask::{self, ask, text_of, wait_for};
 use tests::cluster::Cluster;

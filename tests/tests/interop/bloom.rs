@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::ask::{ask, connect, wait_for};
 use tests::cluster::{Cluster, binary};
 use tests::engine::{self, Engine};

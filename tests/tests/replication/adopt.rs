@@ -388,7 +388,7 @@ fn kills_during_adoption_lose_nothing() {
         let mut rng = tests::seed::rng();
         for round in 0..all {
             for victim in ["the adopting node", "the leader", "Kiwi"] {
-                let delay = rand::Rng::random_range(&mut rng, 0..1500);
+                let delay = rand::RngExt::random_range(&mut rng, 0..1500);
                 let mut nodes = Nodes::start(engine, &content);
                 let adopting = nodes.adopt();
                 nodes.cluster.wait_for_log(0, "is being adopted");

@@ -120,7 +120,7 @@ impl Session {
 
     /// Writes the session to the selected database and renews its TTL.
     fn write(&self, keyspace: &mut dyn KeyspaceMut, id: &[u8]) -> Outcome<()> {
-        let bytes = postcard::to_stdvec(self).map_err(StorageError::engine("write a session"));
+        let bytes = postcard::to_vec(self).map_err(StorageError::engine("write a session"));
         let deadline = keyspace.now_ms().saturating_add(self.ttl_ms);
         keyspace.string_put(id, &bytes.map_err(Stop::Storage)?, Some(deadline))
     }

@@ -88,7 +88,7 @@ impl Value {
             Item::TimedField(_, _, deadline) if deadline <= self.now_ms => {}
             Item::TimedField(field, value, deadline) => {
                 self.field_deadlines += 1;
-                self.add_field(field, value, Some(deadline).filter(|_| self.target.has_field_deadlines()));
+                self.add_field(field, value, self.target.has_field_deadlines().then_some(deadline));
             }
             Item::Record(_, chunk) if self.kind == Kind::Json => self.add(Item::Chunk(chunk))?,
             Item::Record(name, stored) if self.kind == Kind::VectorSet => {

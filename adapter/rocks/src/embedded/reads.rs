@@ -20,7 +20,7 @@ use crate::embedded::offload::remote::RemoteValues;
 const MAX_PINNED_READS: usize = 64;
 
 /// Borrows the arguments as slices.
-pub(crate) fn borrow_args(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
+pub(crate) fn borrow_args(args: &[Bytes]) -> SmallVec<&[u8], 8> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 

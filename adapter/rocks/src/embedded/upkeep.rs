@@ -138,7 +138,7 @@ fn compact_bursts(store: &Store) {
     for (family, deletes) in store.chores.take_ended_bursts() {
         let Some((first, last)) = deletes.ends() else { continue };
         if store.file_bytes(family, first, last) <= deletes.count.saturating_mul(BYTES_PER_DELETE) {
-            compact(store, family, &KeyRange::new(KeyBuf::from_slice(first), join(&[last, b"\0"])));
+            compact(store, family, &KeyRange::new(KeyBuf::from(first), join(&[last, b"\0"])));
         }
     }
 }

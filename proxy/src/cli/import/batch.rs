@@ -73,7 +73,7 @@ impl Builder {
         let is_plain_set = args.len() == 3 && is(args[0], "set");
         let spec = command::resolve(args).ok().filter(|spec| !has_hidden_keys(spec));
         let keys = spec.map(|spec| spec.key_indices(args)).unwrap_or_default();
-        let keys: SmallVec<[u64; 2]> = keys.into_iter().map(|at| xxh3_64(args[at])).collect();
+        let keys: SmallVec<u64, 2> = keys.into_iter().map(|at| xxh3_64(args[at])).collect();
         let first_key = keys.first().copied();
         // Batches that share no key can be in flight together, so prefer to split where the key changes.
         let slack = if first_key == self.last_key { 2 } else { 1 };

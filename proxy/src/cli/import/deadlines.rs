@@ -57,7 +57,7 @@ impl Owner {
 }
 
 /// The arguments of a command that are times to live or deadlines: their positions, and milliseconds per unit.
-type Times = SmallVec<[(usize, i64); 1]>;
+type Times = SmallVec<(usize, i64), 1>;
 
 fn times(args: &[&[u8]]) -> (Owner, Times) {
     let is_any = |names: &[&str]| names.iter().any(|name| is(args[0], name));

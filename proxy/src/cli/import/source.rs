@@ -61,7 +61,7 @@ pub(super) struct Record<'a> {
 }
 
 /// Arguments as the command table takes them.
-pub(super) fn borrowed(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
+pub(super) fn borrowed(args: &[Bytes]) -> SmallVec<&[u8], 8> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 

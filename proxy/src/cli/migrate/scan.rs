@@ -102,11 +102,11 @@ pub(super) fn dump(
         .iter()
         .flat_map(|key| ["DUMP", dialect.deadline_command()].map(|name| keyed(name, key, &[])))
         .collect();
-    let arguments = |replies: &[Value]| match (&replies[0], dialect.deadline(&replies[1])) {
+    let arguments = |replies: &[Value; 2]| match (&replies[0], dialect.deadline(&replies[1])) {
         (Value::Text(payload), deadline @ -1..) => {
             Some([deadline.max(0).to_string().into(), payload.clone()])
         }
         _ => None,
     };
-    Ok(source.checked(&reads, |_| false)?.chunks_exact(2).map(arguments).collect())
+    Ok(source.checked(&reads, |_| false)?.as_chunks::<2>().0.iter().map(arguments).collect())
 }

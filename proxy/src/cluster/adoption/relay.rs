@@ -71,7 +71,7 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
 }
 
 async fn send(shared: &Shared, node: NodeId, args: &[&[u8]]) -> Relayed {
-    let (handle, encoded) = (&shared.handle, postcard::to_allocvec(args).unwrap_or_default());
+    let (handle, encoded) = (&shared.handle, postcard::to_vec(args).unwrap_or_default());
     tracing::debug!(node, "a command is relayed to the storage that has the data");
     if node == handle.status().id {
         return run_here(handle, &encoded).await;

@@ -116,7 +116,7 @@ impl ReadCall {
         args
     }
 
-    fn borrowed_args(self, requests: &Requests) -> SmallVec<[&[u8]; 8]> {
+    fn borrowed_args(self, requests: &Requests) -> SmallVec<&[u8], 8> {
         requests.args(self.request).skip(self.before).collect()
     }
 }

@@ -37,13 +37,12 @@ impl SliceQueue {
     /// Counts a new group, and returns whether it may start at once.
     fn admit(&self) -> bool {
         let add = |debt: usize| Some((debt + GROUP_DEBT).min(2 * self.max_debt));
-        self.debt.fetch_update(Relaxed, Relaxed, add).is_ok_and(|debt| debt < self.max_debt)
+        self.debt.try_update(Relaxed, Relaxed, add).is_ok_and(|debt| debt < self.max_debt)
     }
 
     fn finish(&self, elapsed: Duration) {
         if elapsed < SLICE {
-            let _ =
-                self.debt.fetch_update(Relaxed, Relaxed, |debt| Some(debt.saturating_sub(GROUP_DEBT + 1)));
+            let _ = self.debt.try_update(Relaxed, Relaxed, |debt| Some(debt.saturating_sub(GROUP_DEBT + 1)));
         }
     }
 

@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
     /// nothing of a large output is marked as stalled.
     async fn exchange(&mut self, caller: &Caller, reads: bool, unsent: usize) -> Result<Event, Closed> {
         let idle = Some(self.seat.idle_timeout(caller)).filter(|idle| !idle.is_zero());
-        let mut stall = Some(STALLED).filter(|_| self.output.len() > LARGE);
+        let mut stall = (self.output.len() > LARGE).then_some(STALLED);
         let mut since = Instant::now();
         loop {
             let look = caller.client.look_at_unread();

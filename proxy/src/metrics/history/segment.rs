@@ -50,7 +50,7 @@ impl Encoder {
         let changed = values.iter().copied().enumerate();
         let changed = changed.filter(|(number, value)| self.values.get(*number) != Some(value)).collect();
         self.values = values;
-        let body = postcard::to_stdvec(&Frame { at, added, changed }).map_err(io::Error::other)?;
+        let body = postcard::to_vec(&Frame { at, added, changed }).map_err(io::Error::other)?;
         Ok([&(body.len() as u32).to_le_bytes()[..], &xxh3_64(&body).to_le_bytes(), &body].concat())
     }
 }

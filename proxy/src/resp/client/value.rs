@@ -41,7 +41,7 @@ impl Value {
 
     /// The value after a name in an array of names and values.
     pub(crate) fn field(&self, name: &str) -> &Self {
-        let pair = self.items().chunks_exact(2).find(|pair| pair[0].bytes() == name);
+        let pair = self.items().as_chunks::<2>().0.iter().find(|pair| pair[0].bytes() == name);
         pair.map_or(&Self::Null, |pair| &pair[1])
     }
 }

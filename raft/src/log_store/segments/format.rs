@@ -81,7 +81,7 @@ pub(super) struct Header {
 impl Header {
     /// Encodes the header as the first block of a file.
     pub(super) fn encode(&self) -> io::Result<Blocks> {
-        let body = postcard::to_stdvec(self).map_err(io::Error::other)?;
+        let body = postcard::to_vec(self).map_err(io::Error::other)?;
         let mut bytes = MAGIC.to_vec();
         bytes.put_u16_le(body.len() as u16);
         bytes.put_slice(&body);

@@ -232,7 +232,7 @@ impl Segments {
         if next == self.state {
             return Ok(());
         }
-        let state = postcard::to_stdvec(&next).map_err(io::Error::other)?;
+        let state = postcard::to_vec(&next).map_err(io::Error::other)?;
         if !self.active.file.has_room(HEAD_BYTES + state.len() + self.frames.len(), self.files.size) {
             self.start_segment(self.state)?;
         }

@@ -28,7 +28,7 @@ const MAX_PINNED_BYTES: u64 = 5 << 20;
 pub(super) async fn run(replica: Arc<Replica>) {
     let (space, mut is_peer_full) = (replica.log.space(), false);
     let mut release: Option<AbortOnDropHandle<()>> = None;
-    for tick in 0_u64.. {
+    for tick in 0..u64::MAX {
         space.next_dump.note_log(replica.log.appended_bytes());
         let may_reclaim = space.measure(&replica.config, &*replica.adapter).await;
         replica.alarms.set(Kind::DiskFull, space.alarm());

@@ -3,7 +3,7 @@
 use adapter::embedded::EmbeddedAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::survey;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use super::*;
 use crate::network::{mock, wire};

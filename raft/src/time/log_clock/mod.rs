@@ -273,7 +273,7 @@ impl Anchor {
 impl State {
     /// The lower median of the known wall clocks.
     fn wall(&self, now: Now) -> Duration {
-        let mut walls: SmallVec<[Duration; 8]> =
+        let mut walls: SmallVec<Duration, 8> =
             self.others.values().map(|other| other.wall.aged(now)).collect();
         walls.push(now.wall);
         walls.sort_unstable();
@@ -312,7 +312,7 @@ impl State {
     ///
     /// A delayed report overstates it, and a member whose log time lags understates it. Of the values in between, the one
     /// nearest to the present offset counts, so that a slow link is not taken for a step.
-    fn offsets(&self, now: Now) -> SmallVec<[Millis; 8]> {
+    fn offsets(&self, now: Now) -> SmallVec<Millis, 8> {
         let log = self.reading(now);
         let own = ahead(log, now.wall);
         let nearest = |other: &Other| {
@@ -320,7 +320,7 @@ impl State {
             let least = other.offset.unwrap_or(own.max(most.saturating_sub(MAX_TRANSIT)));
             self.offset.max(least).min(most)
         };
-        let mut offsets: SmallVec<_> = self.others.values().map(nearest).chain([own]).collect();
+        let mut offsets: SmallVec<_, _> = self.others.values().map(nearest).chain([own]).collect();
         offsets.sort_unstable();
         offsets
     }

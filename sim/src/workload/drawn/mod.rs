@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicBool;
 use checker::Verdict;
 use checker::failure::Result;
 use checker::history::{History, Operation};
-use rand::Rng;
+use rand::RngExt;
 
 use super::client::Client;
 use super::{LAST_READER, goes_on, join};

@@ -5,7 +5,7 @@ use adapter::command::revision::EXEC;
 use checker::Verdict;
 use checker::failure::Failure;
 use checker::once::{self, Call, Form, OnceOperation, Step};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Workload;
 use crate::workload::client::{Client, Command, numbers, numbers_of_each, text};

@@ -2,7 +2,7 @@
 
 use checker::Verdict;
 use checker::queues::{self, Call, QueueOperation, Reply};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Workload;
 use crate::workload::client::{Client, Command, number, numbers, numbers_of_each};

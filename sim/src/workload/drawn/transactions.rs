@@ -2,7 +2,7 @@
 
 use checker::Verdict;
 use checker::transactions::{self, Call, Reply, Step, TransactionOperation};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Workload;
 use crate::workload::client::{Client, Command, numbers_of_each};

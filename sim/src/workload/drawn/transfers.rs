@@ -3,7 +3,7 @@
 use adapter::Reply;
 use checker::Verdict;
 use checker::transfers::{self, Call, TransferOperation};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Workload;
 use crate::workload::calls::LEVELS;

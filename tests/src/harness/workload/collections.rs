@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::thread::sleep;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::thread::sleep;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::requests::{Command, each, executed, numbers, replies, transaction};
 use super::{ClientHistory, PAUSE, lots};

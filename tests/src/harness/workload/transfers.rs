@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::requests::{Command, each, executed, numbers, read_under_watch, transaction};
 use super::{ClientHistory, ask_in_turn, lots};

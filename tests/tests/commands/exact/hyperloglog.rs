@@ -1,7 +1,7 @@
 //! HyperLogLogs, from their first element to a hundred thousand.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::differential::split;
 
 use super::Bench;

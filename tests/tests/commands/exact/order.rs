@@ -1,7 +1,7 @@
 //! The element order of small hashes and sets, up to the size at which Redis switches to a hash table.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::cluster::Cluster;
 use tests::differential::split;
 use tests::engine::Engine;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rand::seq::IndexedRandom;
-use rand::{Rng, rng};
+use rand::{RngExt, rng};
 use redis::Connection;
 use tests::ask::{ask, wait_for};
 use tests::cluster::{Cluster, WAIT_TIMEOUT};

@@ -1,6 +1,6 @@
 //! Random calls of the newer commands and options, and which replies to them are equal.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use tests::differential::resp::Frame;

@@ -1,7 +1,7 @@
 //! Seeded differential tests against Redis 8 and Valkey 9. `DIFFERENTIAL_CASES` sets the number of cases of each test.
 
 use raft_proxy::resp::reply::Protocol;
-use rand::Rng;
+use rand::RngExt;
 use tests::differential::resp::{Frame, frame_of};
 use tests::differential::storage::{self, Storage};
 use tests::differential::{Call, now_ms, show};

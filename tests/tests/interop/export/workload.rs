@@ -1,6 +1,6 @@
 //! Random writes, which replicas must repeat exactly. `EXPORT_ROUNDS` sets the length.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use tests::differential::grammar::{self, RULES};

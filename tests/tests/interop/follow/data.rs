@@ -1,7 +1,7 @@
 //! Data of every type for a source, and writes that change it.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::differential::resp::Frame;
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};

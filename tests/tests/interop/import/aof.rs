@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use rand::Rng;
+use rand::RngExt;
 use tests::ask::wait_for;
 use tests::contents;
 use tests::raw::Client;

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rand::Rng;
+use rand::RngExt;
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::raw::{Client, encode};

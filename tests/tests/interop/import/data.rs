@@ -1,6 +1,6 @@
 //! Fills a stock server with every type in every encoding that it has.
 
-use rand::Rng;
+use rand::RngExt;
 use tests::raw::Client;
 use tests::seed::{noise, rng};
 use tests::stock::{Flavor, Stock};

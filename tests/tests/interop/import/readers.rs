@@ -8,7 +8,7 @@ use adapter::memory::MemoryKeyspace;
 use adapter::snapshot::digest_keyspace;
 use adapter::{Keyspace, Reply, aof, command, rdb};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use tests::raw::encode;
 use tests::seed::rng;
 use tests::stock::{Flavor, Stock};

@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::ask::{ask, connect, wait_for};
 use tests::cli::stderr;
 use tests::cluster::{Cluster, binary};

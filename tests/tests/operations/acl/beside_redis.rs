@@ -6,7 +6,7 @@ use adapter::command;
 use raft_proxy::resp::reply::Protocol;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::ask::wait_for;
 use tests::differential::grammar::{self, RULES};
 use tests::differential::resp::Frame;

@@ -19,7 +19,7 @@ fn connect(cluster: &Cluster) -> redis::Connection {
 #[test]
 #[ignore = "make stress: takes gigabytes and a minute"]
 fn an_entry_beyond_512_mib_is_saved_backed_up_and_restored() {
-    let values = [b'a', b'b'].map(|byte| vec![byte; 257 << 20]);
+    let values = b"ab".map(|byte| vec![byte; 257 << 20]);
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine], &SETTINGS);
         let mut connection = connect(&cluster);

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 
 use adapter::snapshot::{Origin, survey};
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 use tests::ask::{ask, wait_for, words};
 use tests::cluster::Cluster;
 use tests::contents;
@@ -43,7 +43,7 @@ fn assert_snapshot_is_complete(cluster: &Cluster) {
 }
 
 /// Changes a few keys of each type that has values on Kiwi, in each of its layouts.
-fn churn(cluster: &Cluster, rng: &mut impl Rng) {
+fn churn(cluster: &Cluster, rng: &mut impl RngExt) {
     let mut pipeline = redis::pipe();
     for _ in 0..150 {
         let [key, other, field] = [6, 6, 4].map(|count| rng.random_range(0..count));

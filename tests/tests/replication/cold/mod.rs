@@ -7,7 +7,7 @@ mod refill;
 mod scale;
 mod space;
 
-use rand::RngCore;
+use rand::Rng;
 
 /// Sets the keys with these numbers to values that do not compress.
 fn fill(connection: &mut redis::Connection, keys: std::ops::Range<usize>, value_bytes: usize) {

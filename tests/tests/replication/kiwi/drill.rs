@@ -6,7 +6,7 @@ use std::thread::{scope, sleep, spawn};
 use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis::{Connection, Value, cmd};
 use tests::ask::{ask, wait_for, wait_within};
 use tests::cluster::Cluster;

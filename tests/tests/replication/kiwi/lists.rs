@@ -1,6 +1,6 @@
 //! Edits in the middle of a long list, whose elements are on Kiwi.
 
-use rand::Rng;
+use rand::RngExt;
 use redis::Commands;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;

@@ -9,7 +9,7 @@ mod workload;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use rand::Rng;
+use rand::RngExt;
 use tests::engine::{self, Engine};
 use tests::history::Writers;
 use tests::power::Loss;

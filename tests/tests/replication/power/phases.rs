@@ -1,6 +1,6 @@
 //! The activities that a cut interrupts. Each phase fails unless a node stops at one of its file operations.
 
-use rand::Rng;
+use rand::RngExt;
 use redis::Value;
 use tests::ask::{ask, wait_for};
 use tests::cluster::previous_release;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;

@@ -1,7 +1,7 @@
 //! Random calls. A rule is a [`grammar`] rule that yields a [`template`], and `<n>` in it is a number from 1 to n.
 
 use adapter::command::{self, Flags};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use tests::differential::{Call, grammar, template};

@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tests::cluster::Cluster;
 use tests::differential::mirror::{Mirror, pipeline};
 use tests::differential::template::expand;

@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;

@@ -114,7 +114,7 @@ impl Chain {
     /// The stored form, which is also the argument of `RAFT.BFRESTORE key HEAD`.
     pub fn encode(&self) -> Vec<u8> {
         // Writing plain data to a vector cannot fail.
-        postcard::to_allocvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {

@@ -105,7 +105,7 @@ pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<O
 
 fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     // Writing plain data to a vector cannot fail.
-    postcard::to_allocvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {

@@ -253,7 +253,7 @@ mod tests {
     fn elements_around_the_byte_limit_of_a_page_are_all_copied() {
         for len in PAGE_BYTES - 1..=PAGE_BYTES + 1 {
             let mut keyspace = MemoryKeyspace::new(1);
-            for element in [b'a', b'b'].map(|byte| vec![byte; len]) {
+            for element in b"ab".map(|byte| vec![byte; len]) {
                 keyspace.list_push(b"list", End::Tail, &element).unwrap();
                 keyspace.set_put(b"set", &element).unwrap();
                 keyspace.zset_put(b"zset", &element, 1.0).unwrap();

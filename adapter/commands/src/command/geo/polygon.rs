@@ -23,7 +23,7 @@ impl Polygon {
         let count = parse_i64(count).and_then(|count| i32::try_from(count).ok());
         let count = count.ok_or(Stop::text("ERR invalid number of vertices"))?;
         let count = usize::try_from(count).ok().filter(|count| *count >= 3).ok_or(TOO_FEW)?;
-        let coordinates = rest.get(..2 * count).ok_or(TOO_FEW)?.chunks_exact(2);
+        let coordinates = rest.get(..2 * count).ok_or(TOO_FEW)?.as_chunks::<2>().0.iter();
         let vertices = coordinates.map(|pair| read::place(pair[0], pair[1])).collect::<Outcome<Vec<_>>>()?;
         Ok(Self { center: centroid(&vertices), vertices })
     }

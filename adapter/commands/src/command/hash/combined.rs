@@ -78,12 +78,12 @@ pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
         return Ok(Reply::Integer(0));
     }
     if let Some(condition) = condition {
-        let metas = gather(pairs.chunks_exact(2).map(|pair| keyspace.hash_meta(key, pair[0])))?;
+        let metas = gather(pairs.as_chunks::<2>().0.iter().map(|pair| keyspace.hash_meta(key, pair[0])))?;
         if metas.iter().any(|meta| meta.is_some() != (condition == Condition::AllExist)) {
             return Ok(Reply::Integer(0));
         }
     }
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         match time {
             Some(Time::Other) => keyspace.hash_write(key, pair[0], pair[1])?,
             _ => keyspace.hash_put(key, pair[0], pair[1])?,
@@ -91,7 +91,7 @@ pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     }
     keyspace.notify_of_change(Class::Hash, "hset", key);
     if let Some(Time::Until(deadline)) = time {
-        for pair in pairs.chunks_exact(2) {
+        for pair in pairs.as_chunks::<2>().0 {
             expire(keyspace, key, pair[0], deadline)?;
         }
         keyspace.notify_of_change(Class::Hash, event_of(deadline, now), key);

@@ -3,6 +3,7 @@
 use adapter_api::error::Outcome;
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, STREAM_END, STREAM_ENTRY};
+use adapter_api::read_memory;
 use serde_json::Value;
 
 use super::budget::{Budget, MAX_BYTES, MAX_VALUES, TOO_LARGE};
@@ -13,6 +14,9 @@ use crate::command::arg::meta_of;
 
 /// Bytes of every chunk but the last.
 const CHUNK: usize = 16 * 1024;
+/// The memory of a parsed document, for each byte of its text and at most.
+const PARSED_PER_BYTE: u64 = 16;
+const MAX_PARSED_BYTES: u64 = 512 << 20;
 
 fn chunk_name(number: u64) -> [u8; 5] {
     let [a, b, c, d] = (number as u32).to_be_bytes();
@@ -82,6 +86,7 @@ impl Text {
     }
 
     pub(super) fn to_value(&self, budget: &mut Budget) -> Outcome<Value> {
+        read_memory::prepare((self.0.len() as u64 * PARSED_PER_BYTE).min(MAX_PARSED_BYTES))?;
         Ok(Parsed::new(&self.0, budget)?.value)
     }
 
@@ -154,6 +159,11 @@ impl Change {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::sync::Arc;
+    use std::task::{Context, Poll, Waker};
+
+    use adapter_api::read_memory::{Pool, Reservation};
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
@@ -169,6 +179,26 @@ mod tests {
             assert_eq!(run(&mut keyspace, &format!("JSON.SET d $[0] {string}")), "+OK");
             assert!(run(&mut keyspace, "JSON.GET d") == format!("'[{string}]'"), "{size}");
             assert_eq!(stored_len(&keyspace, b"d").unwrap(), size as u64);
+        }
+    }
+
+    #[test]
+    fn a_read_of_one_member_reserves_for_the_whole_parsed_document() {
+        struct Exhausted;
+        impl Pool for Exhausted {
+            fn grow(&self, _: usize, _: usize) -> bool {
+                false
+            }
+
+            fn release(&self, _: usize) {}
+        }
+        let mut keyspace = MemoryKeyspace::new(1);
+        assert_eq!(run(&mut keyspace, &format!("JSON.SET d $ [{}0]", "0,".repeat(5000))), "+OK");
+        for (allowance, fits) in [(100_000, false), (1_000_000, true)] {
+            let read = async { run(&mut keyspace, "JSON.GET d $[-1]") };
+            let read = pin!(Reservation::new(Arc::new(Exhausted), allowance, 0).run(read));
+            let Poll::Ready(ran) = read.poll(&mut Context::from_waker(Waker::noop())) else { unreachable!() };
+            assert_eq!(ran.ok().map(|(reply, _)| reply).as_deref(), fits.then_some("'[0]'"));
         }
     }
 

@@ -76,7 +76,7 @@ impl ScriptContext {
     pub(super) fn decode(text: &[u8]) -> Outcome<Self> {
         let mut words = text.splitn(NUMBERS + 2, |byte| *byte == b' ');
         let numbers = words.by_ref().take(NUMBERS).map(parse_i64);
-        let numbers: Option<SmallVec<[u64; NUMBERS]>> =
+        let numbers: Option<SmallVec<u64, NUMBERS>> =
             numbers.map(|word| word.and_then(|word| u64::try_from(word).ok())).collect();
         let user = match (words.next(), words.next()) {
             (None, _) => None,

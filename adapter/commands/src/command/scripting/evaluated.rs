@@ -36,7 +36,7 @@ impl Totals {
 
     fn write(&self, keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
         // Writing to memory does not fail.
-        keyspace.string_put(TOTALS, &postcard::to_allocvec(self).unwrap_or_default(), None)
+        keyspace.string_put(TOTALS, &postcard::to_vec(self).unwrap_or_default(), None)
     }
 
     /// Stops counting a script.

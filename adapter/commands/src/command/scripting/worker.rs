@@ -62,7 +62,7 @@ impl Worker {
         Ok(Self {
             interpreter,
             scripts: HashMap::default(),
-            libraries: Cache::with_weighter(MAX_CACHED, LIBRARY_BYTES, LibraryBytes),
+            libraries: Cache::with_weighter(LIBRARY_BYTES, LibraryBytes),
             #[cfg(test)]
             loads: 0,
             is_broken: false,

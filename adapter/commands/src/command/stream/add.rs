@@ -145,7 +145,8 @@ impl<'a> Options<'a> {
     ) -> Outcome<u64> {
         let Some(to) = self.kept else { return Ok(0) };
         let roughly = self.is_rough.then(|| self.limit.unwrap_or(DEFAULT_TRIM_LIMIT));
-        let added_bytes = added.map(|fields| fields.chunks_exact(2).map(|pair| pair[1].len() as u64).sum());
+        let added_bytes =
+            added.map(|fields| fields.as_chunks::<2>().0.iter().map(|pair| pair[1].len() as u64).sum());
         references::trim(
             keyspace,
             key,

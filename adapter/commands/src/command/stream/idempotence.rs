@@ -91,7 +91,7 @@ fn name_under(prefix: &[u8], pid: &[u8], rest: &[u8]) -> Vec<u8> {
 
 /// The iid of `IDMPAUTO`: a hash of the fields and their values, in any order.
 pub(super) fn iid_of_content(fields: &[&[u8]]) -> [u8; 16] {
-    let hashes = fields.chunks_exact(2).map(|pair| {
+    let hashes = fields.as_chunks::<2>().0.iter().map(|pair| {
         let mut hasher = Xxh3Default::new();
         hasher.update(&(pair[0].len() as u64).to_be_bytes());
         hasher.update(pair[0]);

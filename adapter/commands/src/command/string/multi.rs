@@ -29,7 +29,7 @@ pub(super) fn mset(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
 /// `MSETNX key value [key value …]`
 pub(super) fn msetnx(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let pairs = pairs(call, "msetnx")?;
-    let found = gather(pairs.chunks_exact(2).map(|pair| keyspace.meta(pair[0])))?;
+    let found = gather(pairs.as_chunks::<2>().0.iter().map(|pair| keyspace.meta(pair[0])))?;
     if found.iter().any(Option::is_some) {
         return Ok(Reply::Integer(0));
     }
@@ -48,12 +48,12 @@ pub(super) fn msetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
         return Err(text::SYNTAX);
     }
     let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "msetex")).transpose()?;
-    let meta_of = |pair: &[&[u8]]| if options.reads_key() { keyspace.meta(pair[0]) } else { Ok(None) };
-    let metas = gather(pairs.chunks_exact(2).map(meta_of))?;
+    let meta_of = |pair: &[&[u8]; 2]| if options.reads_key() { keyspace.meta(pair[0]) } else { Ok(None) };
+    let metas = gather(pairs.as_chunks::<2>().0.iter().map(meta_of))?;
     if !metas.iter().all(|meta| options.allows(*meta)) {
         return Ok(Reply::Integer(0));
     }
-    for (pair, meta) in pairs.chunks_exact(2).zip(metas) {
+    for (pair, meta) in pairs.as_chunks::<2>().0.iter().zip(metas) {
         keyspace.string_put(pair[0], pair[1], deadline.or(options.kept_deadline(meta)))?;
         notify_set(keyspace, pair[0], deadline.is_some());
     }
@@ -66,7 +66,7 @@ fn pairs<'a>(call: &Call<'a>, command: &str) -> Outcome<&'a [&'a [u8]]> {
 }
 
 fn put_all(keyspace: &mut dyn KeyspaceMut, pairs: &[&[u8]]) -> Outcome<()> {
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         keyspace.string_put(pair[0], pair[1], None)?;
         keyspace.notify(Class::String, "set", pair[0]);
     }

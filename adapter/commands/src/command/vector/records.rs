@@ -219,7 +219,7 @@ impl<'k> VectorSet<'k> {
     fn save(&mut self, keyspace: &mut dyn KeyspaceMut, len: u64, with_attributes: u64) -> Outcome<()> {
         keyspace.records_save(self.key, Kind::VectorSet, len)?;
         if self.len == 0 || with_attributes != self.with_attributes {
-            let head = postcard::to_allocvec(&(self.layout, with_attributes)).map_err(|_| corrupt())?;
+            let head = postcard::to_vec(&(self.layout, with_attributes)).map_err(|_| corrupt())?;
             keyspace.stream_put(self.key, HEAD, &head)?;
         }
         (self.len, self.with_attributes) = (len, with_attributes);

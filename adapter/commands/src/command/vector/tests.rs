@@ -105,7 +105,7 @@ fn equal_vectors_form_a_connected_graph_with_mutual_links() {
 
 #[test]
 fn sketches_change_no_result() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     let rng = &mut rand::rngs::SmallRng::seed_from_u64(1);
     // Few distinct values give ties. With the offset, all vectors are closer than the sketches can tell.
     for (dimension, offset) in [(2, 0.0), (40, 0.0), (40, 1000.0)] {

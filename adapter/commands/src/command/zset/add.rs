@@ -97,7 +97,7 @@ fn add(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, mut options: Options) ->
 
 fn put_all(keyspace: &mut dyn KeyspaceMut, key: &[u8], args: &[&[u8]], options: Options) -> Outcome<Reply> {
     let mut pairs = Vec::with_capacity(args.len() / 2);
-    for pair in args.chunks_exact(2) {
+    for pair in args.as_chunks::<2>().0 {
         // Sorted sets do not hold a negative zero.
         pairs.push((arg::float(pair[0])? + 0.0, pair[1]));
     }

@@ -33,8 +33,7 @@ pub(crate) fn scan_records(
     let mut ahead = 0;
     scan(range, &mut |place, record| {
         if ahead == 0 && store.disk.is_slow() && first_rows(record).is_some() {
-            let (rest, mut loads) =
-                (KeyRange { lower: KeyBuf::from_slice(place), ..range.clone() }, Vec::new());
+            let (rest, mut loads) = (KeyRange { lower: KeyBuf::from(place), ..range.clone() }, Vec::new());
             let _ = scan(&rest, &mut |_, record| {
                 ahead += 1;
                 loads.extend(first_rows(record));

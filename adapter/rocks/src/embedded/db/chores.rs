@@ -57,12 +57,12 @@ pub(crate) struct Deletes {
 impl Deletes {
     fn add(&mut self, count: u64, first: &[u8], last: &[u8]) {
         self.count += count;
-        let ends = self.ends.get_or_insert_with(|| (KeyBuf::from_slice(first), KeyBuf::from_slice(last)));
+        let ends = self.ends.get_or_insert_with(|| (KeyBuf::from(first), KeyBuf::from(last)));
         if first < ends.0.as_slice() {
-            ends.0 = KeyBuf::from_slice(first);
+            ends.0 = KeyBuf::from(first);
         }
         if last > ends.1.as_slice() {
-            ends.1 = KeyBuf::from_slice(last);
+            ends.1 = KeyBuf::from(last);
         }
     }
 

@@ -14,7 +14,7 @@ const FIRST_FREE: u32 = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Databases {
     /// Sorted by number. An absent database is empty, and its id is its number.
-    known: SmallVec<[Database; 2]>,
+    known: SmallVec<Database, 2>,
     /// The former ids of flushed databases, whose keys have yet to be deleted.
     dropped: Vec<u32>,
 }

@@ -112,7 +112,7 @@ impl Store {
             None => read(),
             Some(handler) => match self.db.get_pinned_cf_opt(cf, key, &self.cached_reads) {
                 Err(miss) if miss.kind() == ErrorKind::Incomplete => {
-                    handler.missed(vec![Load::Row(family, KeyBuf::from_slice(key))])?;
+                    handler.missed(vec![Load::Row(family, KeyBuf::from(key))])?;
                     blocking(read)
                 }
                 found => found,

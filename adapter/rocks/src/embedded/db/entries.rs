@@ -85,7 +85,7 @@ impl<'a> Entries<'a> {
         mut visit: impl FnMut(Entry<'a>) -> Outcome<Flow>,
     ) -> Outcome<Flow> {
         let bytes = self.bytes;
-        let (mut before, mut from) = (SmallVec::<[usize; 128]>::new(), bytes.len());
+        let (mut before, mut from) = (SmallVec::<usize, 128>::new(), bytes.len());
         for entry in self {
             let entry = entry?;
             if !is_before(&entry) {

@@ -34,7 +34,7 @@ impl KeyRange {
 /// The smallest key of a version, or the smallest after one of its keys.
 pub(crate) fn lower_bound(version: u64, after: Option<&[u8]>) -> KeyBuf {
     let Some(place) = after else { return version_start(version) };
-    let mut lower = KeyBuf::from_slice(place);
+    let mut lower = KeyBuf::from(place);
     lower.push(0);
     lower
 }

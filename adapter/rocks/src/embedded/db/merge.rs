@@ -60,7 +60,7 @@ impl<'a> LayerCursor<'a> {
 
 /// A merge of layers and a base, in which the newest effect on a key wins.
 pub(super) struct Merge<'a, B> {
-    layers: SmallVec<[LayerCursor<'a>; 3]>,
+    layers: SmallVec<LayerCursor<'a>, 3>,
     /// None once it has ended.
     pub(super) stored: Option<B>,
     direction: Direction,
@@ -109,7 +109,7 @@ impl<'a, B: Base> Merge<'a, B> {
                 },
             };
             match value {
-                Some(value) if visit(key, value)?.is_break() => return Ok(Some(KeyBuf::from_slice(key))),
+                Some(value) if visit(key, value)?.is_break() => return Ok(Some(KeyBuf::from(key))),
                 Some(_) => self.visited += 1,
                 None => self.skipped += 1,
             }

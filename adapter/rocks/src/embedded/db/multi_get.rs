@@ -91,7 +91,7 @@ impl StoredRows<'_> {
         if self.left >= MIN_ROWS && self.served >= MIN_ROWS {
             let mut options = if is_cached_only { disk::cached_only() } else { ReadOptions::default() };
             options.set_max_skippable_internal_keys(MAX_TOMBSTONES);
-            let range = KeyRange::new(KeyBuf::from_slice(key), join(&[self.last, &[0]]));
+            let range = KeyRange::new(KeyBuf::from(key), join(&[self.last, &[0]]));
             let cursor = self.store.cursor_with(options, None, self.family, &range, Direction::Forward)?;
             self.cursor = (!cursor.is_incomplete()).then_some(cursor);
             self.served = 0;
@@ -140,7 +140,7 @@ mod tests {
         }
         store.put_effects(&mut batch, &[], &tombstones).unwrap();
         store.write(batch).unwrap();
-        let keys: Vec<_> = wanted.iter().map(|row| KeyBuf::from_slice(&row.to_be_bytes())).collect();
+        let keys: Vec<_> = wanted.iter().map(|row| KeyBuf::from(&row.to_be_bytes())).collect();
         let (mut context, mut found) = (PerfContext::default(), Vec::new());
         context.reset();
         let visit = &mut |value: Option<&[u8]>| {

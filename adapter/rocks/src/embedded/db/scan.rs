@@ -96,11 +96,11 @@ impl Store {
         let Some(handler) = on_miss.filter(|_| self.disk.is_slow() && family != Family::Meta) else {
             return self.scan(scan, layers, below, visit);
         };
-        let layers: SmallVec<[&Effects; 3]> = layers.collect();
+        let layers: SmallVec<&Effects, 3> = layers.collect();
         let (mut last, mut visited) = (KeyBuf::new(), 0);
         let cached = self.merge(scan, layers.iter().copied(), below, true, &mut |key, value| {
             last.clear();
-            last.extend_from_slice(key);
+            last.extend_from_slice_copy(key);
             visited += 1;
             visit(key, value)
         })?;

@@ -49,7 +49,7 @@ const POINT: usize = Point::BITS as usize / 8;
 const VERSION: usize = 8;
 
 /// An encoded key, on the stack if it is short.
-pub(crate) type KeyBuf = SmallVec<[u8; SHORT]>;
+pub(crate) type KeyBuf = SmallVec<u8, SHORT>;
 const SHORT: usize = 64;
 
 /// A column family.
@@ -124,7 +124,7 @@ pub(crate) fn join(parts: &[&[u8]]) -> KeyBuf {
     let length = parts.iter().map(|part| part.len()).sum();
     let mut short = [0; SHORT];
     if length > SHORT {
-        return KeyBuf::from_vec(parts.concat());
+        return KeyBuf::from(parts.concat());
     }
     let mut rest = &mut short[..];
     for part in parts {
@@ -132,7 +132,7 @@ pub(crate) fn join(parts: &[&[u8]]) -> KeyBuf {
         place.copy_from_slice(part);
         rest = behind;
     }
-    KeyBuf::from_buf_and_len(short, length)
+    KeyBuf::inline_with_length(short, length)
 }
 
 pub(crate) fn point_bytes(point: Point) -> [u8; POINT] {

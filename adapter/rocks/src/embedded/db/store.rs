@@ -585,7 +585,7 @@ impl Store {
             self.db.property_int_value_cf(self.cf(family)?, "rocksdb.num-entries-active-mem-table");
         self.tombstones.add_range(family, buffered.ok().flatten().unwrap_or(0));
         batch.delete_range_cf(&self.cf(family)?, &b""[..], &END[..]);
-        let beyond = KeyRange::from(KeyBuf::from_slice(&END));
+        let beyond = KeyRange::from(KeyBuf::from(&END));
         if self.cursor(None, family, &beyond, Direction::Forward)?.item().is_none() {
             return Ok(());
         }

@@ -209,7 +209,7 @@ impl Txn<'_> {
             range.lower = range.lower.max(from.clone());
             let _ = self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
                 if found.len() == most {
-                    next = Some(KeyBuf::from_slice(place));
+                    next = Some(KeyBuf::from(place));
                     return Ok(Flow::Break(()));
                 }
                 found.push((split_meta_key(place)?.1.to_vec(), Record::decode(bytes)?.0));

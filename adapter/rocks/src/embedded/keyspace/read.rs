@@ -334,7 +334,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         };
         let (indices, step) =
             if direction == Direction::Forward { (from..u64::MAX, 1) } else { (0..from + 1, -1) };
-        let (mut parts, mut next) = (SmallVec::<[Span; 1]>::from_iter(spans.slice(indices)), from);
+        let (mut parts, mut next) = (SmallVec::<Span, 1>::from_iter(spans.slice(indices)), from);
         if direction == Direction::Backward {
             parts.reverse();
         }

@@ -89,7 +89,7 @@ fn bound_of(start: ScoreStart<'_>, direction: Direction) -> Option<KeyBuf> {
         (ScoreStart::Element(score, member), Direction::Forward) => score_entry(score, member),
         // Infinity has the largest order, so adding 1 cannot overflow.
         (ScoreStart::Score(score), Direction::Backward) => {
-            KeyBuf::from_slice(&(score_order(score) + 1).to_be_bytes())
+            KeyBuf::from(&(score_order(score) + 1).to_be_bytes())
         }
         (ScoreStart::Element(score, member), Direction::Backward) => {
             let mut end = score_entry(score, member);

@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::End;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::embedded::db::schema::{Family, MIDDLE, Record, spans_key};
 use crate::embedded::error::damaged;
@@ -25,7 +25,7 @@ pub(crate) type Span = Range<u64>;
 
 /// The spans of a list, in its order. None is empty, or begins where the previous one ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Spans(SmallVec<[Span; 1]>);
+pub(crate) struct Spans(SmallVec<Span, 1>);
 
 /// Elements that get new positions.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ const fn area(place: u64) -> u64 {
 
 impl FromIterator<Span> for Spans {
     fn from_iter<I: IntoIterator<Item = Span>>(parts: I) -> Self {
-        let mut spans = SmallVec::<[Span; 1]>::new();
+        let mut spans = SmallVec::<Span, 1>::new();
         for part in parts.into_iter().filter(|part| !part.is_empty()) {
             match spans.last_mut() {
                 Some(last) if last.end == part.start => last.end = part.end,
@@ -59,7 +59,7 @@ impl Spans {
     /// The spans of a list that exists.
     pub(crate) fn read(source: &impl Reader, list: &Record, version: u64) -> Outcome<Self> {
         if !list.is_spliced {
-            return Ok(Self(smallvec![list.head..list.head + list.len]));
+            return Ok(Self(std::iter::once(list.head..list.head + list.len).collect()));
         }
         let spans = source.get(Family::Chunks, &spans_key(version), |row| Self::decode(list, row))?;
         spans.flatten().ok_or_else(|| damaged("the spans of a list"))

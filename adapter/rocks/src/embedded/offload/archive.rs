@@ -158,7 +158,7 @@ impl Store {
         mut batch: WriteBatch,
         state: ArchiveState,
     ) -> Result<(), StorageError> {
-        let encoded = postcard::to_allocvec(&state).map_err(StorageError::engine("archive values"))?;
+        let encoded = postcard::to_vec(&state).map_err(StorageError::engine("archive values"))?;
         self.put(&mut batch, Family::State, STATE_KEY, &encoded)?;
         self.write(batch)?;
         self.archive.set(Some(state));

@@ -73,7 +73,7 @@ impl DirtySet {
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>, StorageError> {
-        postcard::to_allocvec(self).map_err(StorageError::engine("record changes"))
+        postcard::to_vec(self).map_err(StorageError::engine("record changes"))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
@@ -320,7 +320,7 @@ mod tests {
         let ours = dirty(true, &[("a", &[1, 2]), ("b", &[]), ("c", &[3])]);
         let earlier: Earlier = (true, ours.keys.clone().into_iter().collect());
         assert_eq!(postcard::from_bytes::<Earlier>(&ours.encode().unwrap()).unwrap(), earlier);
-        assert_eq!(DirtySet::decode(&postcard::to_allocvec(&earlier).unwrap()).unwrap(), ours);
+        assert_eq!(DirtySet::decode(&postcard::to_vec(&earlier).unwrap()).unwrap(), ours);
     }
 
     #[test]

@@ -98,7 +98,7 @@ impl<'s> FlushBatch<'s> {
     /// A page of keys, starting at the meta key `from`.
     pub(crate) fn keys_page(&self, from: &[u8]) -> Result<KeysPage, StorageError> {
         let (mut keys, mut next) = (Vec::new(), None);
-        self.walk(Family::Meta, &KeyRange::from(KeyBuf::from_slice(from)), &mut |place, _| {
+        self.walk(Family::Meta, &KeyRange::from(KeyBuf::from(from)), &mut |place, _| {
             if keys.len() >= PAGE_KEYS {
                 next = Some(place.to_vec());
                 return Ok(Flow::Break(()));
@@ -179,7 +179,7 @@ impl Store {
     }
 
     fn read_dirty_log(&self, entries: &Range<u64>) -> Result<DirtySet, StorageError> {
-        let place = |number: u64| KeyBuf::from_slice(&number.to_be_bytes());
+        let place = |number: u64| KeyBuf::from(&number.to_be_bytes());
         let range = KeyRange::new(place(entries.start), place(entries.end));
         let mut stored = self.cursor(None, Family::DirtyLog, &range, Direction::Forward)?;
         let (mut dirty, mut count) = (DirtySet::default(), 0);

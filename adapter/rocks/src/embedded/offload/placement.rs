@@ -53,7 +53,7 @@ impl Store {
     pub(crate) fn set_placements(&self, keys: &[(Vec<u8>, Option<Placement>)]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         for (key, placement) in keys {
-            let encoded = placement.as_ref().map(postcard::to_allocvec).transpose();
+            let encoded = placement.as_ref().map(postcard::to_vec).transpose();
             let encoded = encoded.map_err(StorageError::engine("record offloaded keys"))?;
             let place = meta_key(key);
             self.put_all(

@@ -81,7 +81,7 @@ impl Store {
 
     /// Adds the deletes of one step to `batch`. Returns whether more values follow.
     fn find_unused(&self, pass: &mut Pass, batch: &mut WriteBatch) -> Outcome<bool> {
-        let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(&pass.from)));
+        let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from(&pass.from[..])));
         let mut cursor = self.cursor(Some(&snapshot), Family::State, &range, Direction::Forward)?;
         let (mut count, end) = (0, pass.kept + pass.removed + STEP_BYTES);
         while let Some((key, value)) = cursor.item() {

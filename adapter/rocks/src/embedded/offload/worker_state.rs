@@ -45,7 +45,9 @@ impl WorkerState {
         self.refill.as_ref().is_some_and(|refill| !refill.emptied)
     }
 
-    fn decode(bytes: &[u8]) -> postcard::Result<Self> {
+    fn decode(
+        bytes: &[u8],
+    ) -> Result<Self, postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>> {
         let (state, rest) = postcard::take_from_bytes(bytes)?;
         if rest.is_empty() { Ok(state) } else { Ok(Self { extra: postcard::from_bytes(rest)?, ..state }) }
     }
@@ -84,7 +86,7 @@ impl Store {
         batch: &mut WriteBatch,
         worker_state: &WorkerState,
     ) -> Result<(), StorageError> {
-        let encoded = postcard::to_allocvec(&(worker_state, &worker_state.extra))
+        let encoded = postcard::to_vec(&(worker_state, &worker_state.extra))
             .map_err(StorageError::engine("record the write-behind worker's state"))?;
         self.put(batch, Family::State, WORKER_STATE_KEY, &encoded)
     }
@@ -98,9 +100,9 @@ mod tests {
     fn earlier_versions_and_this_one_read_each_others_state() {
         let earlier =
             WorkerState { owner: 7, sequence: 9, refill: Some(Refill::default()), ..WorkerState::default() };
-        assert_eq!(WorkerState::decode(&postcard::to_allocvec(&earlier).unwrap()).unwrap(), earlier);
+        assert_eq!(WorkerState::decode(&postcard::to_vec(&earlier).unwrap()).unwrap(), earlier);
         let extra = ExtraState { marked_instances: 16, has_all_values: true, is_detached: false };
-        let stored = postcard::to_allocvec(&(&earlier, &extra)).unwrap();
+        let stored = postcard::to_vec(&(&earlier, &extra)).unwrap();
         assert_eq!(postcard::from_bytes::<WorkerState>(&stored).unwrap(), earlier);
         assert_eq!(WorkerState::decode(&stored).unwrap(), WorkerState { extra, ..earlier });
     }

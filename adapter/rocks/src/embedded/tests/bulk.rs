@@ -3,7 +3,7 @@
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, Order, ScoreStart};
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{commit, new_store};
 use crate::embedded::db::row::RowKey;

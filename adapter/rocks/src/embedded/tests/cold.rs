@@ -5,7 +5,7 @@ use adapter_memory::MemoryAdapter;
 use bytes::Bytes;
 use conf::Storage;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::{MIB, new_adapter, position, setup, wait};

@@ -10,7 +10,7 @@ use adapter_commands::command::expire_due;
 use adapter_memory::MemoryAdapter;
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::{new_adapter, open, position, wait};

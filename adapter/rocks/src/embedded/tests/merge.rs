@@ -19,7 +19,7 @@ fn changes() -> impl Strategy<Value = Changes> {
 
 fn key(n: u8) -> KeyBuf {
     // A version that was not just allocated, so that nothing counts as new.
-    KeyBuf::from_slice(&[&0_u64.to_be_bytes()[..], &[n]].concat())
+    KeyBuf::from([&0_u64.to_be_bytes()[..], &[n]].concat())
 }
 
 fn change(txn: &mut Txn<'_>, model: &mut BTreeMap<KeyBuf, Vec<u8>>, changes: &Changes) {
@@ -40,7 +40,7 @@ fn change(txn: &mut Txn<'_>, model: &mut BTreeMap<KeyBuf, Vec<u8>>, changes: &Ch
 fn scan(txn: &Txn<'_>, range: &KeyRange, direction: Direction, limit: usize) -> Vec<(KeyBuf, Vec<u8>)> {
     let mut seen = Vec::new();
     let mut visit = |key: &[u8], value: &[u8]| {
-        seen.push((KeyBuf::from_slice(key), value.to_vec()));
+        seen.push((KeyBuf::from(key), value.to_vec()));
         Ok(if seen.len() < limit { Flow::Continue(()) } else { Flow::Break(()) })
     };
     let _ = txn.source.scan(Family::Fields, range, direction, &mut visit).unwrap();
@@ -65,7 +65,7 @@ proptest! {
         change(&mut txn, &mut model, &pending);
         for (from, to, limit) in spans {
             let range = KeyRange::new(key(from), key(to));
-            let inside = model.iter().filter(|(at, _)| (key(from)..key(to)).contains(at));
+            let inside = model.iter().filter(|(at, _)| (key(from)..key(to)).contains(*at));
             let inside: Vec<_> = inside.map(|(key, value)| (key.clone(), value.clone())).collect();
             let forward = scan(&txn, &range, Direction::Forward, limit);
             prop_assert_eq!(&forward[..], &inside[..limit.min(inside.len())]);

@@ -75,7 +75,7 @@ impl KeyContent {
             Op::New(_) => *self = Self::default(),
             Op::Piece(_, _, bytes) => self.bytes(&bytes),
             Op::Fields(_, pairs) | Op::Vectors(_, pairs) => {
-                pairs.chunks_exact(2).for_each(|pair| self.entry(&pair[0], &pair[1]))
+                pairs.as_chunks::<2>().0.iter().for_each(|pair| self.entry(&pair[0], &pair[1]))
             }
             Op::Members(_, members) => members.iter().for_each(|member| self.entry(member, b"")),
             Op::Scores(_, members) => members.iter().for_each(|(member, score)| self.scored(member, *score)),

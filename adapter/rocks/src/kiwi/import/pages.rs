@@ -127,12 +127,12 @@ fn split(content: Content, parts: &[Bytes], bytes: usize) -> impl Iterator<Item 
 
 /// A run as an import operation.
 fn piece(content: Content, key: Bytes, parts: Vec<Bytes>) -> Option<Op> {
-    let scored = |pair: &[Bytes]| Some((pair[0].clone(), str::from_utf8(&pair[1]).ok()?.parse().ok()?));
+    let scored = |pair: &[Bytes; 2]| Some((pair[0].clone(), str::from_utf8(&pair[1]).ok()?.parse().ok()?));
     Some(match content {
         Content::Hash => Op::Fields(key, parts),
         Content::Set => Op::Members(key, parts),
         Content::List => Op::Elements(key, parts),
-        _ => Op::Scores(key, parts.chunks_exact(2).map(scored).collect::<Option<_>>()?),
+        _ => Op::Scores(key, parts.as_chunks::<2>().0.iter().map(scored).collect::<Option<_>>()?),
     })
 }
 

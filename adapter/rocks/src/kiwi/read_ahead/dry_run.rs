@@ -54,7 +54,7 @@ impl Pool for SharedMemory {
     fn grow(&self, from: usize, to: usize) -> bool {
         let grown =
             |all: usize| Some(all - from + to).filter(|grown| all == from || *grown <= MAX_SHARED_BYTES);
-        self.0.fetch_update(Relaxed, Relaxed, grown).is_ok()
+        self.0.try_update(Relaxed, Relaxed, grown).is_ok()
     }
 
     fn release(&self, bytes: usize) {

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rand::RngCore;
+use rand::Rng;
 use tempfile::TempDir;
 use tests::ask::{ask, wait_for};
 use tests::cli::stderr;

@@ -46,7 +46,7 @@ fn run(ours: &mut MemoryKeyspace, args: &[&[u8]]) -> Vec<u8> {
 fn fixture(ours: &mut MemoryKeyspace, args: &[&[u8]]) -> Option<Reply> {
     let (name, rest) = args.split_first()?;
     let (key, values) = rest.split_first()?;
-    let pairs = values.chunks_exact(2);
+    let pairs = values.as_chunks::<2>().0.iter();
     let count = match *name {
         b"select" => {
             ours.select(arg::parse_i64(key).unwrap() as u8);

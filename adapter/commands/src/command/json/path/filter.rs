@@ -78,11 +78,7 @@ impl<'v> Search<'v, '_> {
     }
 
     /// The values of an operand: several, if [`super::dialect`] has marked it.
-    fn operands(
-        &mut self,
-        operand: &Comparable,
-        current: &'v Value,
-    ) -> Outcome<SmallVec<[Cow<'v, Value>; 1]>> {
+    fn operands(&mut self, operand: &Comparable, current: &'v Value) -> Outcome<SmallVec<Cow<'v, Value>, 1>> {
         if let Comparable::Function(TestFunction::Value(FnArg::Test(query))) = operand
             && let [segments @ .., Segment::Selector(Selector::Slice(Some(0), Some(0), Some(0)))] =
                 segments_of(query)

@@ -30,7 +30,7 @@ pub(super) const PERIOD: Duration = Duration::from_secs(60);
 
 pub(super) struct Accounts {
     pub(super) commits: CommitCount,
-    by_version: HashMap<(Family, u64), SmallVec<[Account; 1]>, BytesHash>,
+    by_version: HashMap<(Family, u64), SmallVec<Account, 1>, BytesHash>,
     /// The accounts that were opened since the last purge.
     opened: usize,
     requests: VecDeque<Part>,
@@ -148,7 +148,7 @@ impl Accounts {
     fn retain(&mut self, mut keep: impl FnMut(&mut Account) -> bool) {
         self.opened = 0;
         self.by_version.retain(|_, accounts| {
-            accounts.retain(|account| {
+            accounts.retain_mut(|account| {
                 let is_kept = keep(account);
                 if !is_kept {
                     self.memory.release(account);

@@ -143,7 +143,7 @@ impl TreeMut<'_, '_> {
         change: impl Fn(&mut Vec<u8>) -> Outcome<()>,
     ) -> Outcome<()> {
         self.record.ranked = self.record.ranked.saturating_add_signed(delta);
-        let (mut path, mut id) = (SmallVec::<[Followed; 8]>::new(), ROOT);
+        let (mut path, mut id) = (SmallVec::<Followed, 8>::new(), ROOT);
         while path.len() < MAX_LEVELS {
             let step = self.edit(id, |page| {
                 if is_leaf(page) {

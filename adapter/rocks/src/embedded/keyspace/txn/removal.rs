@@ -117,7 +117,7 @@ impl Overlay<'_> {
             let (mut found, mut bytes, mut key_bytes) = (Vec::new(), 0, 0);
             let range = KeyRange::new(lower.clone(), upper.clone());
             let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
-                found.push(KeyBuf::from_slice(key));
+                found.push(KeyBuf::from(key));
                 bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
                 key_bytes += key.len() as u64;
                 // `count` may be an underestimate.

@@ -86,7 +86,7 @@ impl<'s> Speculation<'s> {
             return Err(Stop::Pending);
         }
         let decoded = stored.as_deref().map(decode);
-        self.reads.borrow_mut().push((KeyBuf::from_slice(key), stored));
+        self.reads.borrow_mut().push((KeyBuf::from(key), stored));
         Ok(decoded)
     }
 }

@@ -118,7 +118,7 @@ fn ranges_to_write(dirty: &BTreeSet<u64>, string_len: u64) -> Vec<RangeInclusive
     }
     match dirty.first().zip(dirty.last()) {
         Some((&first, &last)) if (runs.len() as u64 - 1) * string_len > 2 * (last - first) * CHUNK => {
-            vec![first..=last]
+            std::iter::once(first..=last).collect()
         }
         _ => runs,
     }
