@@ -130,7 +130,7 @@ fn check(node: &mut Connection, left: &Left) {
         pipe.cmd("TYPE").arg(key).cmd("PTTL").arg(key);
     }
     let found: Vec<redis::Value> = pipe.query(node).unwrap();
-    for ((key, (kind, has_deadline)), found) in left.iter().zip(found.as_chunks::<2>().0.iter()) {
+    for ((key, (kind, has_deadline)), found) in left.iter().zip(found.as_chunks::<2>().0) {
         let found_kind: String = redis::from_redis_value(found[0].clone()).unwrap();
         let ttl: i64 = redis::from_redis_value(found[1].clone()).unwrap();
         assert_eq!((&found_kind[..], ttl > 0), (*kind, *has_deadline), "{key}: {ttl} ms");

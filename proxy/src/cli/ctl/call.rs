@@ -103,6 +103,6 @@ pub(super) fn plain(frame: &BytesFrame) -> Value {
 /// A reply of names and values as a JSON object.
 pub(super) fn fields(frame: &BytesFrame) -> Value {
     let reply = plain(frame);
-    let pairs = reply.as_array().into_iter().flat_map(|items| items.as_chunks::<2>().0.iter());
+    let pairs = reply.as_array().into_iter().flat_map(|items| items.as_chunks::<2>().0);
     pairs.filter_map(|pair| Some((pair[0].as_str()?, pair[1].clone()))).collect()
 }

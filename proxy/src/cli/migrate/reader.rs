@@ -216,7 +216,7 @@ impl Reading<'_> {
                     .map(|names| Page::Vectors(names.iter().map(Value::bytes).collect())),
             ),
             Page::Vectors(names) => {
-                for (name, pair) in names.iter().zip(replies.as_chunks::<2>().0.iter()) {
+                for (name, pair) in names.iter().zip(replies.as_chunks::<2>().0) {
                     sink(Piece::Vector(name, pair[0].items(), &pair[1]));
                 }
             }

@@ -22,10 +22,8 @@ pub(super) fn geoadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     for member in members.as_chunks::<3>().0 {
         scores.push(number::format_u64(read::place(member[0], member[1])?.score()));
     }
-    let scored = scores
-        .iter()
-        .zip(members.as_chunks::<3>().0.iter())
-        .flat_map(|(score, member)| [&score[..], member[2]]);
+    let scored =
+        scores.iter().zip(members.as_chunks::<3>().0).flat_map(|(score, member)| [&score[..], member[2]]);
     let args: Vec<&[u8]> = front.iter().copied().chain(scored).collect();
     zset::zadd(keyspace, &Call { args: &args, seed: call.seed })
 }
