@@ -94,7 +94,7 @@ impl KiwiAdapter {
         let index = Arc::new(EmbeddedAdapter::open_tracked(dir, config, wal)?);
         let client = Arc::new(Client::new(config));
         let (connection, connection_watch) =
-            watch::channel(ConnectionState::Down(format!("connecting to {}", config.address)));
+            watch::channel(ConnectionState::Connecting(format!("connecting to {}", config.address)));
         let lists = Arc::new(ListLocks::default());
         let fetcher = Fetcher::new(
             Arc::clone(&client),

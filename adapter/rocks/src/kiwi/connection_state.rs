@@ -10,6 +10,8 @@ use crate::embedded::offload::remote::ValueId;
 /// The state of the connection to Kiwi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConnectionState {
+    /// The first attempt to connect has not ended.
+    Connecting(String),
     /// No usable connection.
     Down(String),
     /// Kiwi is reachable, owned by this node, and compatible. It spreads keys over this many RocksDB instances.
@@ -24,7 +26,7 @@ impl ConnectionState {
     /// Its name in `INFO`.
     pub(super) const fn state(&self) -> &'static str {
         match self {
-            Self::Down(_) => "down",
+            Self::Connecting(_) | Self::Down(_) => "down",
             Self::Up { .. } => "up",
             Self::Refused(_) => "refused",
             Self::Lost(_) => "lost",
@@ -35,7 +37,9 @@ impl ConnectionState {
     pub(super) fn trouble(&self) -> Option<&str> {
         match self {
             Self::Up { .. } => None,
-            Self::Down(reason) | Self::Refused(reason) | Self::Lost(reason) => Some(reason),
+            Self::Connecting(reason) | Self::Down(reason) | Self::Refused(reason) | Self::Lost(reason) => {
+                Some(reason)
+            }
         }
     }
 }

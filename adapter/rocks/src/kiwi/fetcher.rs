@@ -42,6 +42,8 @@ const RESTORES_PER_BATCH: usize = 1024;
 const MAX_WAITING: usize = 16;
 /// How often a wait checks whether Kiwi has hung.
 const HANG_CHECK: Duration = Duration::from_millis(250);
+/// How long a fetch waits for the first connection after a start.
+const FIRST_CONNECTION: Duration = Duration::from_secs(2);
 
 /// A remote value and its bytes, or `None` if Kiwi has no value that matches the pointer.
 pub(super) type Found = (RemoteValue, Option<Bytes>);
@@ -183,7 +185,7 @@ impl Fetcher {
     /// Fetches values as of some moment during the call. A value that does not match its pointer counts as not
     /// found.
     pub(super) async fn fetch(&self, needs: Vec<RemoteValue>) -> Result<Vec<Found>, FetchError> {
-        self.fetch_loop.check_connection()?;
+        self.fetch_loop.connected().await?;
         let (answer, answered) = oneshot::channel();
         let gone = || FetchError::NotConnected("the node is stopping".to_owned());
         let request = FetchRequest { needs, answer };
@@ -261,6 +263,15 @@ impl FetchLoop {
             None => Ok(()),
             Some(reason) => Err(FetchError::NotConnected(reason.to_owned())),
         }
+    }
+
+    /// As [`Self::check_connection`], but a node that has just started gets time to connect.
+    async fn connected(&self) -> Result<(), FetchError> {
+        let has_tried = |state: &ConnectionState| !matches!(state, ConnectionState::Connecting(_));
+        if !has_tried(&self.connection.borrow()) {
+            let _ = tokio::time::timeout(FIRST_CONNECTION, self.connection.clone().wait_for(has_tried)).await;
+        }
+        self.check_connection()
     }
 
     async fn run(self: Arc<Self>, mut incoming: mpsc::UnboundedReceiver<FetchRequest>) {

@@ -69,3 +69,19 @@ fn unconnected_worker(dir: &std::path::Path) -> Worker {
         runtime: Handle::current(),
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_fetch_waits_a_limited_time_for_the_first_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let worker = unconnected_worker(dir.path());
+    let step = Duration::from_millis(10);
+    for (delay, is_served) in [(FIRST_CONNECTION - step, true), (FIRST_CONNECTION + step, false)] {
+        worker.connection.send_replace(ConnectionState::Connecting("connecting".to_owned()));
+        let connect = async {
+            tokio::time::sleep(delay).await;
+            worker.connection.send_replace(ConnectionState::Up { instances: 1 });
+        };
+        let (fetched, ()) = tokio::join!(worker.fetcher.fetch(Vec::new()), connect);
+        assert_eq!(fetched.is_ok(), is_served, "{delay:?}");
+    }
+}
