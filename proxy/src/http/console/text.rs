@@ -1,5 +1,9 @@
 //! Bytes as unambiguous text.
 
+use icu_properties::props::{
+    BinaryProperty, DefaultIgnorableCodePoint, EnumeratedProperty, GeneralCategory, GeneralCategoryGroup,
+};
+
 /// Escapes backslashes, invalid UTF-8, and control and invisible characters, as `redis-cli` reads them in double quotes.
 pub(super) fn printable(bytes: &[u8]) -> String {
     let mut text = String::new();
@@ -17,8 +21,10 @@ pub(super) fn printable(bytes: &[u8]) -> String {
 }
 
 fn is_visible(character: char) -> bool {
-    // `escape_debug` keeps a combining mark only after another character.
-    matches!(character, ' '..='~') || format!(" {character}").escape_debug().count() == 2
+    let blank = GeneralCategoryGroup::Other.union(GeneralCategoryGroup::Separator);
+    character == ' '
+        || !(blank.contains(GeneralCategory::for_char(character))
+            || DefaultIgnorableCodePoint::for_char(character))
 }
 
 #[cfg(test)]
@@ -32,6 +38,7 @@ mod tests {
         }
         assert_eq!(printable(b"a\r\n\0\xff\\xff"), r"a\r\n\x00\xff\\xff");
         assert_eq!(printable("a\u{202e}b\u{200b}".as_bytes()), r"a\xe2\x80\xaeb\xe2\x80\x8b");
+        assert_eq!(printable("\u{a0}\u{3164}".as_bytes()), r"\xc2\xa0\xe3\x85\xa4");
     }
 
     #[test]
