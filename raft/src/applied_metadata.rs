@@ -126,15 +126,14 @@ impl AppliedMetadata {
     /// Encodes the mark as an adapter position.
     pub(crate) fn position(&self) -> Result<Position, MarkError> {
         let failed = MarkError::Unencodable;
-        let mut mark = postcard::to_vec(&(&self.applied, &self.membership)).map_err(failed)?;
-        mark.extend(postcard::to_vec(&self.used).map_err(failed)?);
+        let mut mark = Vec::new();
+        postcard::to_extend(&(&self.applied, &self.membership, &self.used), &mut mark).map_err(failed)?;
         // Version 1 has no chunked writes, and its format omits this part.
         if self.version > version::FIRST || self.upload.is_some() {
-            mark.extend(postcard::to_vec(&(self.version, self.upload)).map_err(failed)?);
+            postcard::to_extend(&(self.version, self.upload), &mut mark).map_err(failed)?;
         }
         if self.version >= version::WITH_TICKETS {
-            postcard::to_extend(&self.tickets, &mut mark).map_err(failed)?;
-            mark.extend(postcard::to_vec(&self.history).map_err(failed)?);
+            postcard::to_extend(&(&self.tickets, self.history), &mut mark).map_err(failed)?;
         }
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }

@@ -40,8 +40,8 @@ pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<NodeId, Pee
 pub type StorageError = openraft::StorageError<NodeId>;
 
 /// A node's entry in the membership: its addresses, target role and data directory.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "StoredPeer", into = "StoredPeer")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "StoredPeer")]
 pub struct Peer {
     /// `host:port` of its Raft listener.
     pub raft: String,
@@ -74,23 +74,25 @@ pub enum TargetRole {
 /// The stored and wire format of a [`Peer`]: two strings, for compatibility. A non-default target role and the data
 /// directory id follow the client address as space-separated attributes.
 #[derive(Serialize, Deserialize)]
-struct StoredPeer {
-    raft: String,
-    resp: String,
+struct StoredPeer<Text = String> {
+    raft: Text,
+    resp: Text,
 }
 
-impl From<Peer> for StoredPeer {
-    fn from(Peer { raft, mut resp, target, data }: Peer) -> Self {
-        match target {
-            TargetRole::Voter => {}
-            TargetRole::Learner => resp.push_str(" learner"),
-            TargetRole::Gone => resp.push_str(" gone"),
-            TargetRole::ReplacedBy(node) => resp.push_str(&format!(" replaced-by={node}")),
-        }
-        if let Some(data) = data {
-            resp.push_str(&format!(" data={data}"));
-        }
-        Self { raft, resp }
+// Allocates nothing, because every applied position contains the membership.
+impl Serialize for Peer {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let attributes = fmt::from_fn(|f| {
+            match self.target {
+                TargetRole::Voter => {}
+                TargetRole::Learner => f.write_str(" learner")?,
+                TargetRole::Gone => f.write_str(" gone")?,
+                TargetRole::ReplacedBy(node) => write!(f, " replaced-by={node}")?,
+            }
+            self.data.map_or(Ok(()), |data| write!(f, " data={data}"))
+        });
+        StoredPeer { raft: format_args!("{}", self.raft), resp: format_args!("{}{attributes}", self.resp) }
+            .serialize(serializer)
     }
 }
 

@@ -124,8 +124,9 @@ fn a_single_clients_writes_and_reads_stay_within_their_cost_budget() {
     assert!(set.allocations < 265.0 && set.allocated < 52_000.0, "a SET: {set:?}");
     assert!(get.allocations < 36.0 && get.allocated < 11_000.0, "a GET: {get:?}");
     let [set, get] = [large_set, large_get].map(|work| work.allocated / LARGE as f64);
+    // Five copies of a written value are TLS records between the nodes.
     assert!(
-        set < 19.8 && get < 1.6,
+        set < 19.8 + 5.0 && get < 1.6,
         "room for a value was allocated {set} times by a SET, {get} times by a GET"
     );
 }
