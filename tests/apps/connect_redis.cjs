@@ -5,7 +5,8 @@
 const assert = require('node:assert/strict');
 const express = require('express');
 const session = require('express-session');
-const { RedisStore } = require('connect-redis');
+// The package exports its module only to `import`, which ignores NODE_PATH.
+const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
 const { run, nodeRedis, lasts, serve } = require('./common.cjs');
 
 async function server(maxAge) {

@@ -383,7 +383,7 @@ const RUNAWAYS: &[&str] = &[
     "setmetatable(_G, {__index = function() while true do end end}) return nothing",
     "local c = coroutine and coroutine.wrap(function() while true do end end) if c then c() end while true do end",
     "return unpack({}, 1, 1e8)",
-    "return #table.concat({string.rep('x', 1e7), string.rep('x', 1e7), string.rep('x', 1e8)})",
+    "return #table.concat({string.rep('x', 1e7), string.rep('x', 1e8), string.rep('x', 1e8)})",
 ];
 
 #[test]
