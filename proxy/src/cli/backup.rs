@@ -16,7 +16,6 @@ use adapter::durable_file;
 use adapter::snapshot::Survey;
 use clap::ArgMatches;
 use raft::backup::MAX_BACKUP_CHUNK_BYTES;
-use redis_protocol::resp2::types::BytesFrame;
 use tempfile::NamedTempFile;
 
 use super::client::{Client, Login};
@@ -25,6 +24,7 @@ use super::flags::read_passphrase;
 use super::inspect::Report;
 use super::{private, stop, stream};
 use crate::backup::encryption;
+use crate::resp::client::Value;
 use checked::VerifyingWriter;
 
 /// The timeout for one reply. The node replies within a second even if the requested chunk is not written yet.
@@ -144,29 +144,24 @@ pub(super) fn receive(
     name: &dyn Display,
 ) -> Result<u64, Failure> {
     let cannot = format!("cannot write {name}");
-    let BytesFrame::Array(begun) = client.call(&["RAFT.SNAPSHOT", "BEGIN"])? else {
-        return Err(unexpected_reply());
-    };
-    let (name, index) = match &begun[..] {
-        [BytesFrame::BulkString(name), BytesFrame::Integer(index), ..] => {
-            (String::from_utf8_lossy(name).into_owned(), number(*index)?)
-        }
+    let (name, index) = match client.call(&["RAFT.SNAPSHOT", "BEGIN"])?.items() {
+        [name @ Value::Text(_), Value::Integer(index), ..] => (name.text(), number(*index)?),
         _ => return Err(unexpected_reply()),
     };
     let bar = stream::bar("receiving", None);
     let (mut at, piece) = (0_u64, MAX_BACKUP_CHUNK_BYTES.to_string());
     loop {
         let reply = client.call(&["RAFT.SNAPSHOT", "READ", &name, &at.to_string(), &piece])?;
-        let [BytesFrame::BulkString(bytes), whole] = array(reply)? else { return Err(unexpected_reply()) };
-        output.write_all(&bytes).map_err(Failure::because(&cannot))?;
+        let [Value::Text(bytes), whole] = reply.items() else { return Err(unexpected_reply()) };
+        output.write_all(bytes).map_err(Failure::because(&cannot))?;
         at += bytes.len() as u64;
         bar.set_position(at);
-        match whole {
-            BytesFrame::Null => {}
-            BytesFrame::Integer(whole) if number(whole)? > at && !bytes.is_empty() => {
+        match *whole {
+            Value::Null => {}
+            Value::Integer(whole) if number(whole)? > at && !bytes.is_empty() => {
                 bar.set_length(number(whole)?);
             }
-            BytesFrame::Integer(whole) if number(whole)? == at => break,
+            Value::Integer(whole) if number(whole)? == at => break,
             _ => return Err(unexpected_reply()),
         }
     }
@@ -174,13 +169,6 @@ pub(super) fn receive(
     // If this fails, the node releases the snapshot after a timeout.
     drop(client.call(&["RAFT.SNAPSHOT", "END", &name]));
     Ok(index)
-}
-
-fn array(frame: BytesFrame) -> Result<[BytesFrame; 2], Failure> {
-    match frame {
-        BytesFrame::Array(items) => items.try_into().map_err(|_| unexpected_reply()),
-        _ => Err(unexpected_reply()),
-    }
 }
 
 fn number(integer: i64) -> Result<u64, Failure> {

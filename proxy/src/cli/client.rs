@@ -1,20 +1,17 @@
 //! Adapts the RESP client to the command line: login flags, one deadline per call, and errors worded for operators.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use redis_protocol::resp2::decode::decode_bytes_mut;
-use redis_protocol::resp2::types::BytesFrame;
 
 use super::address::UrlLogin;
 use super::exposed;
 use super::failure::Failure;
 pub(super) use crate::resp::client::Login;
-use crate::resp::client::{Connection, Pipeline};
+use crate::resp::client::{Connection, Value, read_reply};
 
 impl Login {
     /// TLS with this CA, and no credentials.
@@ -53,11 +50,14 @@ impl Login {
 }
 
 /// A connection to a node's client port.
-pub(super) struct Client {
+pub(super) struct Client(BufReader<Timed>);
+
+/// A connection whose reads end at a deadline. Their errors hold a [`Failure`].
+struct Timed {
     connection: Connection,
-    buffer: BytesMut,
     address: String,
     timeout: Duration,
+    deadline: Instant,
 }
 
 impl Client {
@@ -68,7 +68,8 @@ impl Client {
         let connect_timeout = || left(*deadline.get_or_insert_with(|| Instant::now() + timeout));
         let connection = Connection::connect(address, login.tls.as_ref(), timeout, connect_timeout)
             .map_err(|error| failed(error, &format!("cannot connect to {address}"), address, timeout))?;
-        let mut client = Self { connection, buffer: BytesMut::new(), address: address.to_owned(), timeout };
+        let timed = Timed { connection, address: address.to_owned(), timeout, deadline: Instant::now() };
+        let mut client = Self(BufReader::new(timed));
         if let Some(auth) = login.auth_command() {
             client.call(&auth)?;
         }
@@ -76,54 +77,36 @@ impl Client {
     }
 
     /// Sends one command and reads its reply; an error reply is a failure.
-    pub(super) fn call(&mut self, args: &[&str]) -> Result<BytesFrame, Failure> {
-        let deadline = Instant::now() + self.timeout;
-        self.send(&Pipeline::of_all(&[args]).bytes)?;
-        match self.receive_by(deadline)? {
-            BytesFrame::Error(text) => Err(Failure::Failed(text.to_string())),
-            frame => Ok(frame),
-        }
-    }
-
-    /// Sends encoded commands without waiting for their replies.
-    fn send(&mut self, request: &[u8]) -> Result<(), Failure> {
-        let sent = self.connection.send_encoded(request);
-        sent.map_err(|error| failed(error, "cannot send", &self.address, self.timeout))
-    }
-
-    fn receive_by(&mut self, deadline: Instant) -> Result<BytesFrame, Failure> {
-        loop {
-            match decode_bytes_mut(&mut self.buffer).map_err(Failure::because("not a RESP reply"))? {
-                Some((frame, _, _)) => return Ok(frame),
-                None => self.read_more(deadline)?,
-            }
+    pub(super) fn call(&mut self, args: &[&str]) -> Result<Value, Failure> {
+        let Timed { connection, address, timeout, deadline } = self.0.get_mut();
+        *deadline = Instant::now() + *timeout;
+        connection.send(&[args]).map_err(|error| failed(error, "cannot send", address, *timeout))?;
+        match read_reply(&mut self.0) {
+            Ok(Value::Error(text)) => Err(Failure::Failed(text)),
+            Ok(reply) => Ok(reply),
+            Err(error) => Err(error.downcast().unwrap_or_else(Failure::because("not a RESP reply"))),
         }
     }
 
     /// Sends one command whose reply is a string.
     pub(super) fn text(&mut self, args: &[&str]) -> Result<String, Failure> {
         match self.call(args)? {
-            BytesFrame::BulkString(bytes) | BytesFrame::SimpleString(bytes) => {
-                Ok(String::from_utf8_lossy(&bytes).into_owned())
-            }
+            reply @ Value::Text(_) => Ok(reply.text()),
             _ => Err(Failure::Failed(format!("{}: not a string", args.join(" ")))),
         }
     }
+}
 
-    fn read_more(&mut self, deadline: Instant) -> Result<(), Failure> {
-        let mut chunk = [0; 16 * 1024];
-        let read = left(deadline)
-            .and_then(|left| self.connection.set_read_timeout(left))
-            .and_then(|()| self.connection.read(&mut chunk));
-        match read {
-            // Retry the read: the signal handler decides whether the process exits.
-            Err(error) if error.kind() == ErrorKind::Interrupted => Ok(()),
-            Err(error) => Err(failed(error, "no reply", &self.address, self.timeout)),
-            Ok(0) => Err(Failure::Failed("the node closed the connection".to_owned())),
-            Ok(n) => {
-                self.buffer.extend_from_slice(&chunk[..n]);
-                Ok(())
+impl Read for Timed {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let limited = left(self.deadline).and_then(|left| self.connection.set_read_timeout(left));
+        match limited.and_then(|()| self.connection.read(buffer)) {
+            Ok(0) => Err(io::Error::other(Failure::Failed("the node closed the connection".to_owned()))),
+            // The parser repeats an interrupted read: the signal handler decides whether the process exits.
+            Err(error) if error.kind() != ErrorKind::Interrupted => {
+                Err(io::Error::other(failed(error, "no reply", &self.address, self.timeout)))
             }
+            read => read,
         }
     }
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use raft::status::MemberStatus;
-use redis_protocol::resp2::types::BytesFrame;
 use serde_json::{Value, json};
 use tabled::settings::Style;
 use tabled::{Table, Tabled};
@@ -12,6 +11,7 @@ use tabled::{Table, Tabled};
 use crate::cli::client::{Client, Login};
 use crate::cli::failure::Failure;
 use crate::cli::{status, terminal};
+use crate::resp::client::Value as Reply;
 
 /// One invocation of `ctl`.
 pub(super) struct Call<'a> {
@@ -40,7 +40,7 @@ impl Call<'_> {
     }
 
     /// Sends one command.
-    pub(super) fn ask(&self, command: &[&str]) -> Result<BytesFrame, Failure> {
+    pub(super) fn ask(&self, command: &[&str]) -> Result<Reply, Failure> {
         self.client()?.call(command)
     }
 
@@ -50,11 +50,7 @@ impl Call<'_> {
     }
 
     /// Prints the outcome of a change.
-    pub(super) fn show_change(
-        &self,
-        reply: &BytesFrame,
-        done: impl std::fmt::Display,
-    ) -> Result<(), Failure> {
+    pub(super) fn show_change(&self, reply: &Reply, done: impl std::fmt::Display) -> Result<(), Failure> {
         self.show(&done.to_string(), json!({ "done": done.to_string(), "reply": plain(reply) }))
     }
 
@@ -88,21 +84,19 @@ pub(super) fn table(rows: impl IntoIterator<Item: Tabled>) -> String {
 }
 
 /// A reply as JSON.
-pub(super) fn plain(frame: &BytesFrame) -> Value {
-    match frame {
-        BytesFrame::SimpleString(bytes) | BytesFrame::BulkString(bytes) => {
-            String::from_utf8_lossy(bytes).into_owned().into()
-        }
-        BytesFrame::Error(text) => text.to_string().into(),
-        BytesFrame::Integer(number) => (*number).into(),
-        BytesFrame::Array(items) => items.iter().map(plain).collect::<Vec<_>>().into(),
-        BytesFrame::Null => Value::Null,
+pub(super) fn plain(reply: &Reply) -> Value {
+    match reply {
+        Reply::Text(_) => reply.text().into(),
+        Reply::Error(text) => text.as_str().into(),
+        Reply::Integer(number) => (*number).into(),
+        Reply::Array(items) => items.iter().map(plain).collect::<Vec<_>>().into(),
+        Reply::Null => Value::Null,
     }
 }
 
 /// A reply of names and values as a JSON object.
-pub(super) fn fields(frame: &BytesFrame) -> Value {
-    let reply = plain(frame);
+pub(super) fn fields(reply: &Reply) -> Value {
+    let reply = plain(reply);
     let pairs = reply.as_array().into_iter().flat_map(|items| items.as_chunks::<2>().0);
     pairs.filter_map(|pair| Some((pair[0].as_str()?, pair[1].clone()))).collect()
 }

@@ -16,7 +16,6 @@ mod void;
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgMatches, Command, value_parser};
-use redis_protocol::resp2::types::BytesFrame;
 use serde_json::json;
 
 use super::client::Login;
@@ -201,7 +200,7 @@ fn add(call: &Call<'_>, command: &[&str]) -> Result<(), Failure> {
 fn snapshot(call: &Call<'_>) -> Result<(), Failure> {
     let deadline = Instant::now() + call.patience;
     let mut client = call.client()?;
-    let BytesFrame::Integer(wanted) = client.call(&["RAFT.SNAPSHOT", "CREATE"])? else {
+    let Some(wanted) = client.call(&["RAFT.SNAPSHOT", "CREATE"])?.integer() else {
         return Err(Failure::Failed("RAFT.SNAPSHOT CREATE: not an index".to_owned()));
     };
     loop {

@@ -17,4 +17,4 @@ mod value;
 pub(crate) use connection::{Connection, Login};
 pub(crate) use pipeline::{Pipeline, put_argument};
 pub(crate) use reconnect::{Call, Client, ClientError, Endpoints};
-pub(crate) use value::{Value, closed, read_line, read_value};
+pub(crate) use value::{Value, closed, read_line, read_reply, read_value};

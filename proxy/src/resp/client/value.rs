@@ -69,6 +69,13 @@ pub(crate) fn read_line(input: &mut impl BufRead) -> io::Result<String> {
     Ok(String::from_utf8_lossy(line).into_owned())
 }
 
+/// Like [`read_value`], but rejects another protocol at its first byte, without waiting for the end of a line.
+pub(crate) fn read_reply(input: &mut impl BufRead) -> io::Result<Value> {
+    let mut kind = [0];
+    input.read_exact(&mut kind)?;
+    if b"+-:$*".contains(&kind[0]) { read_value(&mut kind.chain(input), 0) } else { Err(not_resp()) }
+}
+
 pub(crate) fn read_value(input: &mut impl BufRead, depth: usize) -> io::Result<Value> {
     let line = read_line(input)?;
     let (kind, rest) = line.split_at_checked(1).ok_or_else(not_resp)?;
