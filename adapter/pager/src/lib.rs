@@ -52,6 +52,18 @@ pub enum Content {
 }
 
 impl Content {
+    /// What a key with this reply to `TYPE` is read as, if its type has pages.
+    pub fn of_type(name: &str) -> Option<Self> {
+        Some(match name {
+            "string" => Self::String,
+            "list" => Self::List,
+            "hash" => Self::Hash,
+            "set" => Self::Set,
+            "zset" => Self::SortedSet,
+            _ => return None,
+        })
+    }
+
     /// The strings that make up one element.
     pub const fn width(self) -> usize {
         if matches!(self, Self::Hash | Self::SortedSet | Self::SortedSetByScore) { 2 } else { 1 }

@@ -3,6 +3,7 @@
 //! The writes of one round may be repeated after a failover, so they are idempotent as a whole.
 
 use adapter::clock::unix_ms;
+use adapter_pager::Content;
 use bytes::Bytes;
 
 use super::dialect::Dialect;
@@ -58,14 +59,16 @@ fn commands(key: &Bytes, piece: Piece<'_>) -> Vec<Call> {
         Piece::End(deadline @ 0..) => vec![call("PEXPIREAT", &[text(deadline)])],
         Piece::Bytes(0, bytes) => vec![call("SET", &[bytes])],
         Piece::Bytes(from, bytes) => vec![call("SETRANGE", &[text(from), bytes])],
-        Piece::Elements(_, []) => Vec::new(),
-        Piece::Elements(0, elements) => vec![call("DEL", &[]), call("RPUSH", elements)],
-        Piece::Elements(from, elements) => {
+        Piece::Page(Content::List, _, []) => Vec::new(),
+        Piece::Page(Content::List, 0, elements) => vec![call("DEL", &[]), call("RPUSH", elements)],
+        Piece::Page(Content::List, from, elements) => {
             vec![call("LTRIM", &[text(0), text(from - 1)]), call("RPUSH", elements)]
         }
-        Piece::Members(members) => vec![call("SADD", members)],
-        Piece::Scores(pairs) => vec![call("ZADD", &pairs.iter().rev().cloned().collect::<Vec<_>>())],
-        Piece::Fields(pairs) => vec![call("HSET", pairs)],
+        Piece::Page(Content::Set, _, members) => vec![call("SADD", members)],
+        Piece::Page(Content::SortedSet, _, pairs) => {
+            vec![call("ZADD", &pairs.iter().rev().cloned().collect::<Vec<_>>())]
+        }
+        Piece::Page(Content::Hash, _, pairs) => vec![call("HSET", pairs)],
         Piece::FieldDeadline(field, at) => {
             vec![call("HPEXPIREAT", &[text(at.max(1)), text("FIELDS"), text(1), field.clone()])]
         }

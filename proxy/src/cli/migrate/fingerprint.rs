@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use adapter::command::arg::parse_i64;
 use adapter::rdb;
+use adapter_pager::Content;
 use bytes::Bytes;
 
 use super::dialect::Dialect;
@@ -76,14 +77,14 @@ impl Builder {
                 self.add(bytes);
             }
             Piece::Bytes(from, bytes) => self.add((from, bytes)),
-            Piece::Elements(from, elements) => self.add((from, elements)),
-            Piece::Members(members) => members.iter().for_each(|member| self.add(member)),
+            Piece::Page(Content::List, from, elements) => self.add((from, elements)),
+            Piece::Page(Content::Set, _, members) => members.iter().for_each(|member| self.add(member)),
             // Scores are printed in different ways, and adding 0 turns -0 into 0.
-            Piece::Scores(pairs) => pairs.as_chunks::<2>().0.iter().for_each(|pair| {
+            Piece::Page(Content::SortedSet, _, pairs) => pairs.as_chunks::<2>().0.iter().for_each(|pair| {
                 let score = String::from_utf8_lossy(&pair[1]).parse::<f64>().ok();
                 self.add((&pair[0], score.map(|score| (score + 0.0).to_bits())));
             }),
-            Piece::Fields(pairs) => pairs.as_chunks::<2>().0.iter().for_each(|pair| self.add(pair)),
+            Piece::Page(_, _, pairs) => pairs.as_chunks::<2>().0.iter().for_each(|pair| self.add(pair)),
             Piece::FieldDeadline(field, deadline) => self.add((field, deadline)),
             Piece::Entry(entry) => self.add(entry),
             Piece::Stream(info) => self.add(info.field("last-generated-id")),

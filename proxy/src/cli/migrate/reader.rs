@@ -18,13 +18,8 @@ pub(super) enum Piece<'a> {
     Head(&'a str, i64),
     /// A page of a string, and its offset.
     Bytes(usize, Bytes),
-    /// A page of a list, and its index.
-    Elements(usize, &'a [Bytes]),
-    Members(&'a [Bytes]),
-    /// Members and their scores, in turn.
-    Scores(&'a [Bytes]),
-    /// Fields and their values, in turn.
-    Fields(&'a [Bytes]),
+    /// A page of a collection, and its position. Only that of a list may be empty.
+    Page(Content, usize, &'a [Bytes]),
     FieldDeadline(&'a Bytes, i64),
     /// An item of `XRANGE`.
     Entry(&'a Value),
@@ -250,34 +245,27 @@ impl Reading<'_> {
                 )));
             }
         };
-        match (content, page.first()) {
-            (Content::String, bytes) if from == 0 || bytes.is_some_and(|bytes| !bytes.is_empty()) => {
-                sink(Piece::Bytes(from, bytes.cloned().unwrap_or_default()));
-            }
-            (Content::List, _) => sink(Piece::Elements(from, &page)),
-            (Content::Set, Some(_)) => sink(Piece::Members(&page)),
-            (Content::SortedSet, Some(_)) => sink(Piece::Scores(&page)),
-            (Content::Hash, Some(_)) => {
-                sink(Piece::Fields(&page));
-                let fields = page.into_iter().step_by(2);
-                self.pages
-                    .extend(self.dialect.has_field_ttls.then(|| Page::FieldDeadlines(fields.collect())));
-            }
-            _ => {}
+        let bytes = page.first().cloned().unwrap_or_default();
+        match content {
+            Content::String if from > 0 && bytes.is_empty() => {}
+            Content::String => sink(Piece::Bytes(from, bytes)),
+            _ if page.is_empty() && content != Content::List => {}
+            _ => sink(Piece::Page(content, from, &page)),
+        }
+        if content == Content::Hash && self.dialect.has_field_ttls && !page.is_empty() {
+            self.pages.push(Page::FieldDeadlines(page.into_iter().step_by(2).collect()));
         }
         Ok(())
     }
 }
 
 fn first_page(kind: &str, key: &Bytes) -> Option<Page> {
-    let paged = |content, size: usize| Page::Content(Pager::new(content, key.clone(), size as u64));
+    if let Some(content) = Content::of_type(kind) {
+        let size = if content == Content::String { PAGE_BYTES } else { PAGE_ELEMENTS };
+        return Some(Page::Content(Pager::new(content, key.clone(), size as u64)));
+    }
     Some(match kind {
-        "string" => paged(Content::String, PAGE_BYTES),
         "bitmap" => Page::Bitmap,
-        "list" => paged(Content::List, PAGE_ELEMENTS),
-        "hash" => paged(Content::Hash, PAGE_ELEMENTS),
-        "set" => paged(Content::Set, PAGE_ELEMENTS),
-        "zset" => paged(Content::SortedSet, PAGE_ELEMENTS),
         "stream" => Page::Entries("-".to_owned()),
         "ReJSON-RL" => Page::Json,
         "vectorset" => Page::VectorSet,

@@ -8,7 +8,6 @@
 //! the whole set and has no other way, and it counts through equal scores. Those pages are as large as a reply can be.
 
 use adapter_api::ImportError;
-use adapter_api::keyspace::Kind;
 use adapter_commands::command::adoption::Op;
 use adapter_pager::{Content, Pager};
 use bytes::Bytes;
@@ -26,14 +25,15 @@ impl Scanner {
     /// Sends all elements of a collection.
     pub(super) async fn collection(
         &self,
-        kind: Kind,
+        content: Content,
         key: &Bytes,
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
-        let mut most = if matches!(kind, Kind::Set | Kind::SortedSet) { u64::MAX } else { MAX_PAGE_ELEMENTS };
+        let mut most =
+            if matches!(content, Content::Hash | Content::List) { MAX_PAGE_ELEMENTS } else { u64::MAX };
         loop {
-            match self.pages(kind, key, len, &mut most, pieces).await {
+            match self.pages(content, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),
                 pages => return pages.map_err(|error| import_error(key, error)),
             }
@@ -43,26 +43,20 @@ impl Scanner {
     /// Reads pages of at most `most` elements. After a truncated page, `most` is what that page asked for.
     async fn pages(
         &self,
-        kind: Kind,
+        content: Content,
         key: &Bytes,
         len: u64,
         most: &mut u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ReadError> {
         send(pieces, Op::New(key.clone())).await.map_err(ReadError::Other)?;
-        let content = match kind {
-            Kind::Hash => Content::Hash,
-            Kind::Set => Content::Set,
-            Kind::SortedSet => Content::SortedSetByScore,
-            _ => Content::List,
-        };
         let (mut pager, mut found) = (Pager::new(content, key.clone(), FIRST.min(*most)), 0);
         let (safe, mut element_bytes) = (self.page_bytes(false), 0);
         loop {
             let (count, start) = (pager.page_size, pager.position());
             let expected = count.min(len - found);
             let is_costly =
-                expected * element_bytes > safe as u64 || kind == Kind::Set && len > COSTLY_SET_MEMBERS;
+                expected * element_bytes > safe as u64 || content == Content::Set && len > COSTLY_SET_MEMBERS;
             let _turn = if is_costly { Some(self.costly_page.lock().await) } else { None };
             let parts = self.page(key, &mut pager).await.inspect_err(|_| *most = expected)?;
             let parts = parts.ok_or_else(|| ReadError::Other(malformed(key)))?;
@@ -71,7 +65,7 @@ impl Scanner {
             found += elements;
             if let Some(average) = (size(&parts) as u64).checked_div(elements) {
                 element_bytes = average;
-                let rereads = kind == Kind::Set || pager.ties() >= elements;
+                let rereads = content == Content::Set || pager.ties() >= elements;
                 let growth = if rereads { SHRINK * SHRINK } else { SHRINK };
                 pager.page_size =
                     (self.page_bytes(rereads) as u64 / average).clamp(1, count * growth).min(*most);

@@ -121,10 +121,11 @@ impl Scanner {
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
         self.progress.add_key();
-        match kind {
-            Kind::String => self.string(key, len, pieces).await,
-            Kind::VectorSet => self.vectors(key, len, pieces).await,
-            _ => self.collection(kind, key, len, pieces).await,
+        match Content::of_type(kind.name()) {
+            Some(Content::String) => self.string(key, len, pieces).await,
+            Some(Content::SortedSet) => self.collection(Content::SortedSetByScore, key, len, pieces).await,
+            Some(content) => self.collection(content, key, len, pieces).await,
+            None => self.vectors(key, len, pieces).await,
         }
     }
 
