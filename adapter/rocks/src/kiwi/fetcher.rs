@@ -10,6 +10,7 @@ use std::time::Duration;
 use adapter_api::error::StorageError;
 use adapter_api::{RESERVED, blocking};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use super::client::{Client, Request, RequestError};
 use super::connection_state::ConnectionState;
 use super::list_locks::ListLocks;
 use super::queries::{queries, sort_key, split_reply};
-use super::read_ahead::ClientSeries;
+use super::read_ahead::named::in_series;
 use super::value_cache::ValueCache;
 use super::write_behind::resolve_pending_op;
 use crate::embedded::EmbeddedAdapter;
@@ -26,6 +27,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::placement::{ListOp, Placement};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
+use crate::planner::{KeySeries, Window};
 
 /// Kiwi waits 10 ms to batch requests, unless it has this many: then it starts at once.
 const KIWI_BATCH: usize = 100;
@@ -94,7 +96,7 @@ struct FetchLoop {
     connection: watch::Receiver<ConnectionState>,
     cache: Arc<ValueCache>,
     lists: Arc<ListLocks>,
-    series: ClientSeries,
+    series: Mutex<KeySeries>,
     /// Rounds are padded to [`KIWI_BATCH`] requests.
     hurry: bool,
     runtime: Handle,
@@ -116,7 +118,7 @@ impl Fetcher {
             connection,
             cache: Arc::new(ValueCache::new(config.cache_size)),
             lists,
-            series: ClientSeries::default(),
+            series: Mutex::default(),
             hurry: config.hurry,
             runtime: Handle::current(),
             waiting: Semaphore::new(MAX_WAITING),
@@ -145,7 +147,8 @@ impl Fetcher {
 
     /// The values that later commands are likely to need, given the first misses of one.
     pub(super) fn next_in_series(&self, needs: &[RemoteValue]) -> Result<Vec<RemoteValue>, StorageError> {
-        self.fetch_loop.series.after(&self.store(), needs, self.cache().capacity())
+        let window = Window::client_series(self.cache().capacity());
+        in_series(&self.store(), needs, &self.fetch_loop.series, window)
     }
 
     /// Whether Kiwi is connected and answers.

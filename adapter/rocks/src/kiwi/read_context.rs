@@ -15,7 +15,7 @@ use adapter_api::read_memory;
 use bytes::Bytes;
 
 use super::fetcher::{FetchError, Fetcher, Found};
-use super::read_ahead::ReadAhead;
+use super::read_ahead::named::ReadAhead;
 use super::value_cache::ValueCache;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValue, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::{FIRST_WINDOW, GROWTH};
+use super::window::{FIRST_WINDOW, GROWTH};
 
 /// How many numbers in a key, from its end, may be the counter.
 const MAX_NUMBERS: usize = 3;

@@ -1,4 +1,4 @@
-//! Names the data that commands will read, from their arguments or an earlier miss, so that a storage can load it ahead.
+//! Decides what is read ahead, from the arguments of commands or an earlier miss. The storages scan, load and fetch it.
 //!
 //! Every answer is a guess that only fills caches. Commands then read as they always do, so it cannot change a result.
 //!
@@ -6,27 +6,34 @@
 //! |---|---|
 //! | [`Call::parts`] | the engine, to [load from a slow disk](crate::embedded::cold) |
 //! | [`likely_key`] | the engine, to load records into the CPU caches |
-//! | [`Call::value_count`] | Kiwi's adapter, to choose the writes that get a dry run |
+//! | [`signature`] | Kiwi's adapter, to choose the writes that get a dry run |
 //! | [`Call::possible_keys`] | Kiwi's adapter, once a script has stopped at a missing value twice |
 //! | [`Call::whole_key`] | Kiwi's adapter, to fetch a large key before its command's turn in the log |
 //! | [`KeySeries::predict`] | Kiwi's adapter, after a miss in a command, a run or a client's sequence of commands |
+//! | [`MissedRows`] | Kiwi's adapter, after a miss in a list or a hash |
+//! | [`for_pops`], [`for_walk`] | the engine, while a run drains a list or a walk visits all content |
+//! | [`Window`] | both, for the count and the bytes of each kind of read-ahead |
 
 mod key_series;
+mod rows;
+mod window;
 
-use adapter_api::batch::Commands;
+use adapter_api::batch::{CommandBuffer, Commands};
 use adapter_api::usage::Usage;
 use adapter_commands::command::{self, Group, Spec, attribution, named_data, revision, scripting};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use adapter_commands::command::named_data::Part;
 pub(crate) use key_series::KeySeries;
+pub(crate) use rows::*;
+pub(crate) use window::*;
 
-/// The keys or values that are read ahead at first, and their growth per round.
-pub(crate) const FIRST_WINDOW: u64 = 16;
-pub(crate) const GROWTH: u64 = 8;
 /// Longer arguments are assumed not to be keys.
 pub(crate) const MAX_KEY: usize = 1024;
 /// The value count of a call whose arguments do not limit what it reads.
 pub(crate) const MANY_VALUES: usize = 64;
+/// Larger writes get no dry run: they would be copied, and sent to every peer twice.
+const MAX_COMMAND_BYTES: usize = 2 << 20;
 
 /// A command without its wrappers, such as `RAFT.ONCE`.
 pub(crate) struct Call<'a, 'b> {
@@ -76,7 +83,7 @@ impl<'a, 'b> Call<'a, 'b> {
     }
 
     /// About how many values of strings, hashes and lists are read, and the script or command name that reads them.
-    pub(crate) fn value_count(&self) -> Option<(usize, &'b [u8])> {
+    fn value_count(&self) -> Option<(usize, &'b [u8])> {
         let Spec { name, group, .. } = *self.spec;
         let has_values =
             matches!(group, Group::String | Group::Hash | Group::List | Group::Bitmap | Group::HyperLogLog);
@@ -96,9 +103,53 @@ impl<'a, 'b> Call<'a, 'b> {
     }
 }
 
+/// A hash of the script or command for which a write deserves a dry run, if there is one. A few values are fetched in one
+/// short round at apply time instead, together with those of other clients.
+pub(crate) fn signature(commands: &CommandBuffer) -> Option<u64> {
+    if commands.bytes().len() > MAX_COMMAND_BYTES {
+        return None;
+    }
+    let (mut values, mut reader) = (0, None);
+    visit_calls(commands.commands(), |call, _| {
+        if let Some((more, name)) = call.value_count().filter(|_| values < MANY_VALUES) {
+            (values, reader) = (values + more, Some(name));
+        }
+    });
+    reader.filter(|_| values >= MANY_VALUES).map(xxh3_64)
+}
+
 /// The argument that is usually a command's first key. This runs for every write, so it does not look the command up.
 pub(crate) fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
     let called = scripting::called(args);
     // A script and the number of its keys precede them.
     called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    fn signature_of(line: &str, times: usize) -> Option<u64> {
+        let (mut commands, args) =
+            (CommandBuffer::default(), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        (0..times).for_each(|_| commands.push(&args));
+        signature(&commands)
+    }
+
+    #[test]
+    fn only_writes_that_may_read_many_values_get_a_dry_run() {
+        assert_eq!(
+            around(MANY_VALUES).map(|times| signature_of("APPEND k v", times).is_some()),
+            [false, true, true]
+        );
+        for line in ["SET k v", "ZADD k 1 m", "DEL k", "RAFT.IF k 1 SET k v", "nonsense"] {
+            assert_eq!(signature_of(line, 1000), None, "{line}");
+        }
+        for line in ["SORT k", "raft.script 0 EVAL s 0", "RAFT.IF k 1 LREM k 0 v"] {
+            assert!(signature_of(line, 1).is_some(), "{line}");
+        }
+        assert_ne!(signature_of("EVAL one 0", 1), signature_of("EVAL other 0", 1));
+        assert_eq!(signature_of("SORT k", MAX_COMMAND_BYTES / 4), None);
+    }
 }

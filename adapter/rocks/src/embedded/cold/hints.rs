@@ -13,10 +13,7 @@ use crate::embedded::db::schema::{
 };
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::MAX_POINT_DELETES;
-use crate::planner::{self, Call, Part};
-
-/// The limit on the memory of one list of hints.
-const MAX_BYTES: usize = 16 << 20;
+use crate::planner::{self, Call, Part, Window};
 
 /// Parts of keys that are likely to be read, each with the place of its record.
 #[derive(Default)]
@@ -48,7 +45,7 @@ impl Hints {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes > MAX_BYTES
+        self.bytes > Window::HINTS.bytes as usize
     }
 
     /// Removes the first `count` hints.
@@ -129,7 +126,7 @@ mod tests {
     #[test]
     fn hints_are_dropped_beyond_the_memory_limit() {
         let (_dir, store) = new_store();
-        let kept = around(MAX_BYTES - size_of::<(KeyBuf, Part)>())
+        let kept = around(Window::HINTS.bytes as usize - size_of::<(KeyBuf, Part)>())
             .map(|len| Hints::default().add(&store, 0, b"", Part::Element(vec![0; len], None)).is_some());
         assert_eq!(kept, [true, true, false]);
     }

@@ -10,9 +10,7 @@ use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::tree;
 use crate::embedded::keyspace::view::View;
-
-/// A load of a range ends after this many bytes.
-const MAX_RANGE_BYTES: usize = 256 * 1024;
+use crate::planner::Window;
 
 pub(crate) enum Load {
     /// A record or a row.
@@ -38,12 +36,12 @@ impl Load {
     pub(super) fn run(&self, store: &Store) -> Outcome<()> {
         match self {
             Self::Row(family, key) => store.newest(*family, key, None, |_| ()).map(drop),
-            &Self::Range { family, ref range, direction, mut rows, is_brief } => {
+            &Self::Range { family, ref range, direction, rows, is_brief } => {
                 let below = if is_brief { ScanBase::StoredBriefly } else { ScanBase::Stored(None) };
-                let mut bytes = 0;
+                let mut left = Window::RANGE.at_most(rows);
                 let mut count = |key: &[u8], value: &[u8]| {
-                    (rows, bytes) = (rows.saturating_sub(1), bytes + key.len() + value.len());
-                    Ok(if rows > 0 && bytes < MAX_RANGE_BYTES { Flow::Continue(()) } else { Flow::Break(()) })
+                    left.spend((key.len() + value.len()) as u64);
+                    Ok(if left.is_spent() { Flow::Break(()) } else { Flow::Continue(()) })
                 };
                 store
                     .scan(&Scan { family, range, direction }, std::iter::empty(), below, &mut count)

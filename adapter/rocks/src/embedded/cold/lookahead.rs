@@ -16,11 +16,8 @@ use super::hints::Hints;
 use super::readers::FOR_RUNS;
 use super::{Load, MissHandler};
 use crate::embedded::db::store::Store;
+use crate::planner::Window;
 
-/// The most hints that one miss loads.
-const WINDOW: usize = 1024;
-/// The block cache that each hint needs, so that its block stays there until it is used.
-const CACHE_PER_HINT: usize = 8 * 1024;
 /// The limit on the size of the waiting batches. It matters while nothing is applied.
 const MAX_WAITING_BYTES: usize = 48 << 20;
 /// The most batches whose loads start early. They share one window.
@@ -73,8 +70,8 @@ impl Waiting {
             let ended = FOR_RUNS.spawn(move || {
                 let mut hints = Hints::default();
                 hints.add_batch(&store, &batch);
-                hints.take(window(&store) / MAX_STARTED).load_now(&store, &FOR_RUNS, Vec::new())
-                    && store.disk.is_slow()
+                let share = Window::hints(store.block_cache_bytes) / MAX_STARTED;
+                hints.take(share).load_now(&store, &FOR_RUNS, Vec::new()) && store.disk.is_slow()
             });
             queue.started.push_back((index, ended));
         } else if queue.bytes + batch.raw().len() <= MAX_WAITING_BYTES {
@@ -95,10 +92,6 @@ impl Waiting {
         let next = || self.queue.lock().started.pop_front_if(|(index, _)| *index <= last);
         std::iter::from_fn(next).filter(|(_, ended)| blocking(|| ended.recv()) == Ok(true)).count() > 0
     }
-}
-
-fn window(store: &Store) -> usize {
-    (store.block_cache_bytes / CACHE_PER_HINT).min(WINDOW)
 }
 
 /// The miss handler of one run.
@@ -146,7 +139,7 @@ impl<'a> Lookahead<'a> {
         if self.next.get() > self.current.get() + 1 {
             return Hints::default();
         }
-        let window = window(self.store);
+        let window = Window::hints(self.store.block_cache_bytes);
         let (mut hints, mut waiting) = (self.hints.borrow_mut(), None);
         while hints.len() < window && !hints.is_full() {
             let own = self.batches.get(self.next.get()).cloned();
@@ -175,6 +168,9 @@ mod tests {
 
     use super::*;
     use crate::embedded::tests::{around, new_store};
+    use crate::planner::CACHE_PER_HINT;
+
+    const WINDOW: usize = Window::HINTS.count as usize;
 
     fn batch(keys: usize) -> Batch {
         let mut commands = CommandBuffer::default();

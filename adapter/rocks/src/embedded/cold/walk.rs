@@ -11,13 +11,7 @@ use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, place_key, version_range};
 use crate::embedded::db::store::Store;
-
-/// The keys whose rows are loaded at once.
-const WINDOW: usize = 128;
-/// The records among which they are looked for.
-const MAX_RECORDS: usize = 4096;
-/// About this much of each key is loaded. The rest is read sequentially.
-const BYTES_PER_KEY: u64 = 8 * 1024;
+use crate::planner::{WALK_KEYS, WALK_RECORDS, for_walk};
 
 /// Visits records in ascending order, and loads their first rows before.
 pub(crate) fn scan_records(
@@ -37,11 +31,8 @@ pub(crate) fn scan_records(
             let _ = scan(&rest, &mut |_, record| {
                 ahead += 1;
                 loads.extend(first_rows(record));
-                Ok(if loads.len() < WINDOW && ahead < MAX_RECORDS {
-                    Flow::Continue(())
-                } else {
-                    Flow::Break(())
-                })
+                let has_room = loads.len() < WALK_KEYS && ahead < WALK_RECORDS;
+                Ok(if has_room { Flow::Continue(()) } else { Flow::Break(()) })
             })?;
             FOR_READS.load_now(store, loads);
         }
@@ -58,6 +49,5 @@ fn first_rows(record: &[u8]) -> Option<Load> {
     if record.kind == Kind::List {
         range.lower = place_key(record.version?, record.head);
     }
-    let rows = if family == Family::Chunks { 2 } else { 1 + BYTES_PER_KEY / record.average_bytes(1).max(1) };
-    Some(Load::first_rows(family, range, rows))
+    Some(Load::first_rows(family, range, for_walk(family == Family::Chunks, record.average_bytes(1))))
 }

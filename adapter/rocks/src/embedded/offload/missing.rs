@@ -16,10 +16,10 @@ use crate::embedded::offload::archive::{Additions, Slot};
 use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::Value;
+use crate::planner::{FULL_SCAN_ROWS, Window};
 
 /// The limits on the values of one key that are restored per fetch round.
-const ROUND_VALUES: usize = 16 * 1024;
-const ROUND_BYTES: u64 = 4 << 20;
+const ROUND: Window = Window { count: 16 * 1024, bytes: 4 << 20 };
 /// Records examined per round of a scan of all remote values.
 const PAGE_KEYS: usize = 1024;
 
@@ -45,22 +45,26 @@ pub(crate) struct RemoteCursor {
 /// A search for remote values, with the budget it has left.
 pub(crate) struct Search {
     entries: Vec<RemoteEntry>,
-    values: usize,
-    bytes: u64,
+    left: Window,
     places: usize,
 }
 
 impl Search {
-    fn new(values: usize, bytes: u64, places: usize) -> Self {
-        Self { entries: Vec::new(), values, bytes, places }
+    fn new(left: Window, places: usize) -> Self {
+        Self { entries: Vec::new(), left, places }
     }
 
     pub(crate) fn of_one_round() -> Self {
-        Self::new(ROUND_VALUES, ROUND_BYTES, usize::MAX)
+        Self::new(ROUND, usize::MAX)
+    }
+
+    /// A search whose count limits the rows that it examines.
+    fn among(rows: Window) -> Self {
+        Self::new(Window { count: u64::MAX, ..rows }, rows.count as usize + 1)
     }
 
     fn add(&mut self, entry: RemoteEntry) {
-        self.bytes = self.bytes.saturating_sub(entry.need.1.len);
+        self.left.spend(entry.need.1.len);
         self.entries.push(entry);
     }
 
@@ -79,7 +83,7 @@ impl Search {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.places == 0 || self.bytes == 0 || self.entries.len() >= self.values
+        self.places == 0 || self.left.is_spent()
     }
 
     /// The last value, if it has filled the search and its key may have more.
@@ -146,7 +150,7 @@ impl Store {
                     return Ok(Vec::new());
                 }
                 self.lock_and_drain()?;
-                return self.first_remote_values(&[key.to_vec()], 1, u64::MAX);
+                return self.first_remote_values(&[key.to_vec()], Window { count: 1, bytes: u64::MAX });
             };
             let entries = self.remote_values_in(&content, after.as_deref().filter(|at| content.holds(at)))?;
             after = entries.last().map(|last| last.at.clone());
@@ -173,29 +177,29 @@ impl Store {
         Ok(true)
     }
 
-    /// The remote values among a key's next `places` rows. It ignores buffered changes, so it is only for read-ahead.
+    /// The remote values among a key's rows after `after`, which moves to the last of them. It ignores buffered changes,
+    /// so it is only for read-ahead.
     pub(crate) fn remote_values_near(
         &self,
         content: &ContentId,
-        after: Option<&[u8]>,
-        places: u64,
-        bytes: u64,
-    ) -> Result<Vec<RemoteEntry>, StorageError> {
-        let mut found = Search::new(usize::MAX, bytes, places as usize + 1);
-        self.search(&self.raw_snapshot(), content, after, &mut found)?;
-        Ok(found.entries)
+        after: &mut Option<Vec<u8>>,
+        rows: Window,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let mut found = Search::among(rows);
+        self.search(&self.raw_snapshot(), content, after.as_deref(), &mut found)?;
+        *after = found.entries.last().map(|last| last.at.clone()).or(after.take());
+        Ok(found.into_values())
     }
 
-    /// The remote values among the first `places` rows of each key. It ignores buffered changes.
+    /// The remote values among the first rows of each key. The keys share the bytes. It ignores buffered changes.
     pub(crate) fn first_remote_values(
         &self,
         keys: &[Vec<u8>],
-        places: u64,
-        bytes: u64,
+        rows: Window,
     ) -> Result<Vec<RemoteValue>, StorageError> {
-        let (snapshot, mut found) = (self.raw_snapshot(), Search::new(usize::MAX, bytes, 0));
+        let (snapshot, mut found) = (self.raw_snapshot(), Search::among(rows));
         for key in keys {
-            found.places = places as usize + 2;
+            found.places = rows.count as usize + 2;
             if !found.goes_on() {
                 break;
             }
@@ -228,7 +232,7 @@ impl Store {
         place: &ValueId,
     ) -> Result<Vec<RemoteValue>, StorageError> {
         let from = RemoteCursor { within: place.in_content(), next: join(&[&meta_key(&place.key), &[0]]) };
-        Ok(self.search_from(snapshot, &from, Search::new(4096, 4 << 20, 32 * 1024), usize::MAX)?.0)
+        Ok(self.search_from(snapshot, &from, Search::new(Window::FULL_SCAN, FULL_SCAN_ROWS), usize::MAX)?.0)
     }
 
     /// Scans the remote values of all keys until the search is full, or has begun `max_keys` keys.
@@ -375,8 +379,8 @@ mod tests {
             assert_eq!(first.len() + second.len(), count);
             second.len()
         };
-        assert_eq!(around(ROUND_VALUES).map(|count| second_round(count, 1)), [0, 0, 1]);
-        assert_eq!(around(ROUND_BYTES).map(|len| second_round(2, len)), [0, 1, 1]);
+        assert_eq!(around(ROUND.count as usize).map(|count| second_round(count, 1)), [0, 0, 1]);
+        assert_eq!(around(ROUND.bytes).map(|len| second_round(2, len)), [0, 1, 1]);
     }
 
     #[test]
@@ -399,7 +403,7 @@ mod tests {
     fn a_scan_of_all_remote_values_continues_inside_a_key() {
         let (_dir, store) = new_store();
         for (count, rounds) in [(3, &[3][..]), (4, &[4, 0]), (5, &[4, 1]), (9, &[4, 4, 1])] {
-            put_remote_list(&store, count, ROUND_BYTES / 4);
+            put_remote_list(&store, count, ROUND.bytes / 4);
             let (mut found, mut cursor) = (Vec::new(), Some(RemoteCursor::default()));
             while let Some(from) = cursor {
                 let values;

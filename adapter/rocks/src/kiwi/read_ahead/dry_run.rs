@@ -12,7 +12,6 @@ use adapter_api::error::Outcome;
 use adapter_api::read_memory::{Pool, Reservation};
 use adapter_api::{Batch, CommandBuffer, Speculating, blocking, slow_reads, version};
 use adapter_commands::command;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::named;
 use crate::embedded::cold::hints::Hints;
@@ -21,7 +20,7 @@ use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::kiwi::fetcher::Fetcher;
 use crate::kiwi::read_context::ReadContext;
-use crate::planner::{self, MANY_VALUES};
+use crate::planner::{MANY_VALUES, signature};
 
 /// After a dry run that misses nothing, the same script or command gets none for this multiple of its duration.
 const REST_FACTOR: u32 = 20;
@@ -31,8 +30,6 @@ const BUCKETS: usize = 1024;
 const MAX_STALENESS: Duration = Duration::from_millis(10);
 /// The limit on dry runs of one write, whose values may keep changing.
 const MAX_ATTEMPTS: u32 = 32;
-/// Larger writes get no dry run: they would be copied, and sent to every peer twice.
-const MAX_COMMAND_BYTES: usize = 2 << 20;
 /// The memory of concurrent dry runs. Beyond it, they end early. One alone has only the limits of its command.
 const MAX_SHARED_BYTES: usize = 128 << 20;
 
@@ -141,21 +138,6 @@ impl DryRuns {
     }
 }
 
-/// A hash of the script or command for which a write deserves a dry run, if there is one. A few values are fetched in one
-/// short round at apply time instead, together with those of other clients.
-fn signature(commands: &CommandBuffer) -> Option<u64> {
-    if commands.bytes().len() > MAX_COMMAND_BYTES {
-        return None;
-    }
-    let (mut values, mut reader) = (0, None);
-    planner::visit_calls(commands.commands(), |call, _| {
-        if let Some((more, name)) = call.value_count().filter(|_| values < MANY_VALUES) {
-            (values, reader) = (values + more, Some(name));
-        }
-    });
-    reader.filter(|_| values >= MANY_VALUES).map(xxh3_64)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -188,29 +170,6 @@ mod tests {
             )
         };
         assert_eq!(around(MAX_ATTEMPTS).map(settles_in), [true, true, false]);
-    }
-
-    fn signature_of(line: &str, times: usize) -> Option<u64> {
-        let (mut commands, args) =
-            (CommandBuffer::default(), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        (0..times).for_each(|_| commands.push(&args));
-        signature(&commands)
-    }
-
-    #[test]
-    fn only_writes_that_may_read_many_values_get_a_dry_run() {
-        assert_eq!(
-            around(MANY_VALUES).map(|times| signature_of("APPEND k v", times).is_some()),
-            [false, true, true]
-        );
-        for line in ["SET k v", "ZADD k 1 m", "DEL k", "RAFT.IF k 1 SET k v", "nonsense"] {
-            assert_eq!(signature_of(line, 1000), None, "{line}");
-        }
-        for line in ["SORT k", "raft.script 0 EVAL s 0", "RAFT.IF k 1 LREM k 0 v"] {
-            assert!(signature_of(line, 1).is_some(), "{line}");
-        }
-        assert_ne!(signature_of("EVAL one 0", 1), signature_of("EVAL other 0", 1));
-        assert_eq!(signature_of("SORT k", MAX_COMMAND_BYTES / 4), None);
     }
 
     #[test]

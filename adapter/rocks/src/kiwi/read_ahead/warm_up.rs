@@ -5,12 +5,9 @@ use std::time::{Duration, Instant};
 use adapter_api::blocking;
 
 use crate::embedded::offload::missing::RemoteCursor;
-use crate::embedded::offload::remote::RemoteValue;
 use crate::kiwi::fetcher::{FetchError, Fetcher};
+use crate::planner::Window;
 
-/// The bytes and the number of values per fetch. Clients' fetches wait for one of these at most.
-const STEP_BYTES: u64 = 512 << 10;
-const STEP_VALUES: usize = 1024;
 /// The pause while Kiwi is not usable.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -37,14 +34,9 @@ async fn page(fetcher: &Fetcher, from: &RemoteCursor) -> Result<Option<RemoteCur
     let (mut needs, next) = blocking(|| fetcher.store().remote_values_from(from))?;
     tokio::time::sleep(began.elapsed()).await;
     while !needs.is_empty() && fetcher.cache().has_room() {
-        let (began, mut bytes) = (Instant::now(), 0);
-        let fits = |(_, pointer): &&RemoteValue| {
-            bytes += pointer.len;
-            bytes <= STEP_BYTES
-        };
-        let count = needs.iter().take(STEP_VALUES).take_while(fits).count().max(1);
-        let step = needs.drain(..count).collect();
-        fetcher.fetch_uncached(step).await?;
+        let began = Instant::now();
+        let count = Window::WARM_UP.fitting(needs.iter().map(|(_, pointer)| pointer.len));
+        fetcher.fetch_uncached(needs.drain(..count).collect()).await?;
         tokio::time::sleep(began.elapsed()).await;
     }
     Ok(next)

@@ -7,14 +7,8 @@ use super::Overlay;
 use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::scan::{Scan, ScanBase};
 use crate::embedded::db::schema::{Family, Record, place_range};
-use crate::embedded::keyspace::spans::{Span, len};
-
-/// Reading ahead starts with this many pops in a row from one list.
-const STREAK: u64 = 4;
-/// The maximum number of elements per scan.
-const MAX_ELEMENTS: u64 = 256;
-/// The maximum bytes per scan, estimated from the list's average element size.
-const MAX_BYTES: u64 = 64 * 1024;
+use crate::embedded::keyspace::spans::Span;
+use crate::planner::{Window, for_pops};
 
 /// Prefetched committed elements. They stay valid for the whole run, because its own effects are checked first.
 #[derive(Default)]
@@ -43,15 +37,13 @@ impl Overlay<'_> {
         ahead.pops += 1;
         let next = if end == End::Head { span.start } else { span.end - 1 };
         let is_committed = version < self.new_from && self.speculation.is_none() && self.dry_run.is_none();
-        if ahead.pops < STREAK || ahead.places.contains(&next) || !is_committed {
+        if ahead.places.contains(&next) || !is_committed {
             return Ok(());
         }
-        let fitting = MAX_BYTES / list.average_bytes(1).max(1);
-        let count = (ahead.pops * STREAK).min(MAX_ELEMENTS).min(fitting).min(len(span));
-        if count < STREAK {
+        let Some(places) = for_pops(ahead.pops, span, end, || list.average_bytes(1)) else {
             return Ok(());
-        }
-        ahead.places = if end == End::Head { next..next + count } else { span.end - count..span.end };
+        };
+        ahead.places = places;
         ahead.rows.clear();
         let range = place_range(version, &ahead.places);
         let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
@@ -65,7 +57,7 @@ impl Overlay<'_> {
                 bytes += value.len() as u64;
                 ahead.rows.push((RowKey::of(key), value.to_vec()));
                 // The average may be far off.
-                Ok(if bytes > 2 * MAX_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
+                Ok(if bytes > 2 * Window::POPS.bytes { Flow::Break(()) } else { Flow::Continue(()) })
             },
         )?;
         Ok(())
@@ -77,12 +69,14 @@ mod tests {
     use super::*;
     use crate::embedded::db::record::ELEMENT_OVERHEAD;
     use crate::embedded::tests::{around, commit, new_store};
+    use crate::planner::STREAK;
 
     #[test]
     fn pops_return_every_element_around_the_byte_limits() {
         let (_dir, store) = new_store();
         // The old format tracks no sizes, so only the scan's own limit applies there.
-        for (is_extended, limit) in [(false, MAX_BYTES - 1), (true, MAX_BYTES / STREAK - ELEMENT_OVERHEAD)] {
+        let bytes = Window::POPS.bytes;
+        for (is_extended, limit) in [(false, bytes - 1), (true, bytes / STREAK - ELEMENT_OVERHEAD)] {
             for len in around(limit as usize) {
                 commit(&store, |txn| {
                     txn.source.state.is_extended = is_extended;
