@@ -62,7 +62,7 @@ fn nested(lua: &Lua, run: &Run, entries: Vec<(Reply, Reply)>) -> mlua::Result<Va
 
 fn string(lua: &Lua, run: &Run, bytes: &[u8]) -> mlua::Result<Value> {
     run.charge_bytes(bytes.len())?;
-    if !run.is_legacy() {
+    if !legacy::checks_memory_in_allocator(run.model) {
         run.check_fits(bytes.len())?;
     }
     Ok(Value::String(lua.create_string(bytes)?))
@@ -184,7 +184,7 @@ pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Repl
         let mut whole = match begun {
             ValueStart::Whole(reply) => {
                 size += size_of::<Reply>() + reply.size();
-                run.check_fits(size)?;
+                run.check_reply(size)?;
                 Some(reply)
             }
             ValueStart::Open(table) => {
@@ -254,7 +254,8 @@ fn begin(lua: &Lua, run: &Run, value: &Value, depth: usize) -> mlua::Result<Valu
     }
     Ok(ValueStart::Whole(match value {
         Value::String(text) => {
-            run.check_size(text.as_bytes().len())?;
+            run.check_reply(text.as_bytes().len())?;
+            run.charge_bytes(text.as_bytes().len())?;
             Reply::bulk(&text.as_bytes())
         }
         Value::Boolean(b) if run.resp3.get() => Reply::Boolean(*b),
@@ -333,7 +334,8 @@ pub(crate) fn keys(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<Vec<Key>
             other => match as_number(other) {
                 Some(n) => Key::Number(n),
                 None => {
-                    let object = run.is_current().then(|| lua.create_registry_value(other));
+                    let object =
+                        (!legacy::hashes_addresses(run.model)).then(|| lua.create_registry_value(other));
                     Key::Object(type_name(other), object.transpose()?)
                 }
             },
@@ -345,7 +347,7 @@ pub(crate) fn keys(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<Vec<Key>
 /// The keys of a table, for a caller that converts each of them.
 pub(crate) fn ordered(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
     let keys = keys(lua, run, table)?;
-    if !run.is_current() && keys.iter().any(|key| matches!(key, Key::Object(..))) {
+    if legacy::hashes_addresses(run.model) && keys.iter().any(|key| matches!(key, Key::Object(..))) {
         return Err(mlua::Error::RuntimeError(legacy::UNORDERED.to_owned()));
     }
     Ok(keys)

@@ -299,7 +299,8 @@ impl Encoder<'_> {
         if depth > i64::from(self.config.encode_max_depth.min(MAX_DEPTH)) {
             return Err(self.args.fail(format!("Cannot serialise, excessive nesting ({depth})")));
         }
-        if let Some(metatable) = table.metatable().filter(|_| self.args.run.has_array_metatable())
+        if let Some(metatable) =
+            table.metatable().filter(|_| !crate::legacy::lacks_array_metatable(self.args.run.model))
             && metatable.raw_get(ARRAY_MARK)?
         {
             self.text.push(b'[');

@@ -2,65 +2,140 @@
 //! [loading](Limits::LOAD) a library.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 
 use mlua::{Lua, MultiValue, Table, Value};
 
 use crate::args::{Args, one};
 use crate::pattern::Matcher;
+use crate::prices::Prices;
 use crate::run::Run;
 use crate::text::{captures, nothing, search};
 use crate::{CostModel, Limits};
 
-/// Takes the place of `keys.lua` before cluster version 8.
-pub(crate) const KEYS: &str = include_str!("legacy_keys.lua");
 /// The error for iterating over a table with objects as keys, before cluster version 8.
 pub(crate) const UNORDERED: &str = "a table with tables, functions or coroutines as keys has no order that is the \
                                     same on every node";
 /// The cost of inspecting a metatable before a collection.
 const METATABLE: u64 = 100;
 
-/// What a call of a library function costs, in instructions.
-pub(crate) const CALL: u64 = 60;
-/// Allocated bytes per charged instruction.
-pub(crate) const BYTES_ALLOCATED: u64 = 8;
 /// The bytes of the longest string that raise the cost of every instruction by one.
 const BYTES_BESIDE_INSTRUCTION: usize = 2048;
 /// The cost of copying a list element, expressed in string bytes.
 const BYTES_PER_VALUE: usize = 12;
 
+/// The prices of a cost model.
+pub(crate) fn prices(model: CostModel) -> Prices {
+    if model != CostModel::Legacy {
+        return Prices::CURRENT;
+    }
+    // The surcharge covers the bytes that are only read.
+    let (pattern_bytes, scanned_bytes) = (usize::MAX, u64::MAX);
+    Prices {
+        call: 60,
+        pattern_step: 1,
+        pattern_bytes,
+        allocated_bytes: 8,
+        scanned_bytes,
+        reserved_elements: 0,
+    }
+}
+
+/// Scripts are not instrumented.
+pub(crate) fn lacks_meters(model: CostModel) -> bool {
+    model == CostModel::Legacy
+}
+
+/// Library functions run under the allocator's limit, and garbage is collected only at a tick.
+pub(crate) fn checks_memory_in_allocator(model: CostModel) -> bool {
+    model == CostModel::Legacy
+}
+
+/// A collection is charged for the contents of strings too.
+pub(crate) fn walks_strings(model: CostModel) -> bool {
+    model == CostModel::Legacy
+}
+
+/// A plain search is charged up to the end of its subject, even if it finds a match.
+pub(crate) fn charges_whole_subject(model: CostModel) -> bool {
+    model == CostModel::Legacy
+}
+
+/// `table.insert` and `table.remove` move one element at a time.
+pub(crate) fn shifts_singly(model: CostModel) -> bool {
+    model == CostModel::Legacy
+}
+
+/// `cjson` has no array metatable.
+pub(crate) fn lacks_array_metatable(model: CostModel) -> bool {
+    matches!(model, CostModel::Legacy | CostModel::WithoutArrayMetatable)
+}
+
+/// Objects as keys have no order, and a collection can change a table.
+pub(crate) fn hashes_addresses(model: CostModel) -> bool {
+    model != CostModel::Current
+}
+
+/// The heap does not count for the command, may be mostly garbage, and does not limit a result before it is built.
+pub(crate) fn has_small_heap(model: CostModel) -> bool {
+    model != CostModel::Current
+}
+
+/// What takes the place of `keys.lua`.
+pub(crate) fn keys(model: CostModel) -> Option<&'static str> {
+    hashes_addresses(model).then_some(include_str!("legacy_keys.lua"))
+}
+
+/// Gives each of these places of a list the element of the next.
+pub(crate) fn shift_down(run: &Run, list: &Table, mut places: Range<i64>) -> mlua::Result<()> {
+    places.try_for_each(|to| {
+        run.charge(20)?;
+        list.raw_set(to, list.raw_get::<Value>(to + 1)?)
+    })
+}
+
 /// The bytes that an instruction copies or compares are not counted. Instead, every instruction costs more as the
-/// longest string or list grows.
+/// longest string or list grows. It does nothing under other cost models.
 #[derive(Default)]
 pub(crate) struct Surcharge {
+    applies: bool,
     longest: Cell<usize>,
 }
 
 impl Surcharge {
+    pub(crate) fn new(model: CostModel) -> Self {
+        Self { applies: model == CostModel::Legacy, longest: Cell::new(0) }
+    }
+
     pub(crate) fn reset(&self) {
         self.longest.set(0);
     }
 
-    pub(crate) fn note_string(&self, bytes: usize) {
-        self.longest.set(self.longest.get().max(bytes));
+    /// Notes a string. Returns whether the surcharge applies.
+    pub(crate) fn covers_string(&self, bytes: usize) -> bool {
+        if self.applies {
+            self.longest.set(self.longest.get().max(bytes));
+        }
+        self.applies
     }
 
     pub(crate) fn note_list(&self, values: usize) {
-        self.note_string(values.saturating_mul(BYTES_PER_VALUE));
+        self.covers_string(values.saturating_mul(BYTES_PER_VALUE));
     }
 
     pub(crate) fn per_instruction(&self) -> u64 {
         (self.longest.get() / BYTES_BESIDE_INSTRUCTION) as u64
     }
-}
 
-/// The length of the string that the virtual machine is assumed to have made when its memory has grown by this much. It
-/// is 0 if the increase is close to that of a table doubling: a power of two of elements, at 16 bytes each in the array
-/// part and 40 in the hash part.
-pub(crate) fn string_in(grown: usize) -> usize {
-    let sizes = |unit: usize| std::iter::once(0).chain((10..26).map(move |power| unit << power));
-    let is_table = sizes(16)
-        .any(|array| sizes(40).map(|hash| array + hash).any(|sum| sum <= grown && grown - sum <= sum / 8));
-    if is_table { 0 } else { grown }
+    /// The length of the string that the virtual machine is assumed to have made when its memory has grown by this much.
+    /// It is 0 if the increase is close to that of a table doubling: a power of two of elements, at 16 bytes each in the
+    /// array part and 40 in the hash part.
+    pub(crate) fn string_in(&self, grown: usize) -> usize {
+        let sizes = |unit: usize| std::iter::once(0).chain((10..26).map(move |power| unit << power));
+        let is_close = |sum: usize| sum <= grown && grown - sum <= sum / 8;
+        let is_string = self.applies && !sizes(16).any(|array| sizes(40).any(|hash| is_close(array + hash)));
+        if is_string { grown } else { 0 }
+    }
 }
 
 /// The growth of the heap at which a run first collects garbage, under an older cost model.

@@ -32,6 +32,7 @@ mod msgpack;
 mod number;
 mod pack;
 mod pattern;
+mod prices;
 mod random;
 mod run;
 mod sandbox;

@@ -6,8 +6,6 @@ use crate::run::Run;
 const MAX_CAPTURES: usize = 32;
 /// The maximum backtracking depth. Each level uses native stack.
 pub(crate) const MAX_DEPTH: usize = 400;
-/// What a step costs, in instructions.
-const STEP: u64 = 3;
 /// Steps between two charges.
 pub(crate) const BATCH: u32 = 1024;
 
@@ -50,7 +48,7 @@ impl<'a> Matcher<'a> {
     /// A pattern ends at a zero byte, as in C.
     pub(crate) fn new(run: &'a Run, subject: &'a [u8], pattern: &'a [u8]) -> Self {
         let pattern = &pattern[..memchr::memchr(0, pattern).unwrap_or(pattern.len())];
-        let steps = if run.is_legacy() { 0 } else { (pattern.len() / 16) as u32 };
+        let steps = (pattern.len() / run.prices.pattern_bytes) as u32;
         Self { subject, pattern, captures: Vec::new(), run, steps, depth: 0 }
     }
 
@@ -65,7 +63,7 @@ impl<'a> Matcher<'a> {
     /// Charges what is left of the last batch.
     pub(crate) fn finish(&mut self) -> mlua::Result<()> {
         let steps = std::mem::take(&mut self.steps);
-        self.run.charge(u64::from(steps) * if self.run.is_legacy() { 1 } else { STEP })
+        self.run.charge(u64::from(steps) * self.run.prices.pattern_step)
     }
 
     pub(crate) fn capture_count(&self, whole: bool) -> usize {

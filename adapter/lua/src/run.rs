@@ -8,12 +8,11 @@ use mlua::{Function, Lua, Table, Value};
 use crate::host::HOST;
 use crate::json::Config;
 use crate::meters::Meters;
+use crate::prices::Prices;
 use crate::{CostModel, Limit, Limits, legacy};
 
 /// VM instructions between checks of the limits.
 pub(crate) const TICK: u64 = 1000;
-/// What a call of a library function costs, in instructions.
-const CALL: u64 = 30;
 /// What raising an error from a library function costs: mlua makes a traceback.
 const RAISE: u64 = 4000;
 /// Bytes of a string that cost one instruction when they are copied or compared.
@@ -23,16 +22,12 @@ const BYTES_CONCATENATED: u64 = 32;
 /// Comparisons are metered once a run has a string of this length.
 pub(crate) const LONG_STRING: usize = 1024;
 
-/// Bytes of Lua memory per charged instruction: for allocating and freeing them, and for surviving a collection.
-const BYTES_ALLOCATED: u64 = 3;
+/// Bytes of Lua memory that cost one instruction when they survive a collection.
 const BYTES_COLLECTED: u64 = 4;
 
 /// The memory that a script has to itself. The rest is [reported](crate::Host::hold), in multiples of [`HELD_STEP`].
 pub(crate) const OWN_MEMORY: usize = 64 << 20;
 pub(crate) const HELD_STEP: usize = 1 << 20;
-
-/// The maximum preallocated capacity of a list.
-pub(crate) const MAX_RESERVED: usize = 1 << 14;
 
 /// The limit on bytes passed to commands and `redis.log`, as a multiple of the memory limit.
 pub(crate) const MAX_SENT_FACTOR: usize = 4;
@@ -65,7 +60,8 @@ pub(crate) struct Registered {
 /// The state of one run, shared by the callbacks of one Lua state.
 #[derive(Default)]
 pub(crate) struct Run {
-    prices: CostModel,
+    pub(crate) model: CostModel,
+    pub(crate) prices: Prices,
     /// Not set under legacy prices.
     pub(crate) meters: OnceCell<Meters>,
     has_long_string: Cell<bool>,
@@ -97,8 +93,8 @@ pub(crate) struct Run {
     allocated: Cell<usize>,
     free_bytes: Cell<usize>,
     uncharged: Cell<usize>,
-    /// The bytes of the heap beyond [`OWN_MEMORY`], at the last check.
-    excess: Cell<usize>,
+    /// The growth of the heap, at the last check.
+    heap: Cell<usize>,
     /// The bytes that the host knows to be held.
     held: Cell<usize>,
     surcharge: legacy::Surcharge,
@@ -109,20 +105,13 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(prices: CostModel) -> Self {
-        Self { prices, ..Self::default() }
-    }
-
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.prices == CostModel::Legacy
-    }
-
-    pub(crate) fn is_current(&self) -> bool {
-        self.prices == CostModel::Current
-    }
-
-    pub(crate) fn has_array_metatable(&self) -> bool {
-        matches!(self.prices, CostModel::Current | CostModel::WithoutObjectKeys)
+    pub(crate) fn new(model: CostModel) -> Self {
+        Self {
+            model,
+            prices: legacy::prices(model),
+            surcharge: legacy::Surcharge::new(model),
+            ..Self::default()
+        }
     }
 
     /// Starts a run. `base`: bytes that Lua uses now.
@@ -142,7 +131,7 @@ impl Run {
         // A run that fits the warm state must not pay for a collection in a fresh one.
         self.collect_at.set(base + legacy::first_collection(limits).unwrap_or(limits.uncharged()));
         self.uncharged.set(limits.uncharged());
-        self.excess.set(0);
+        self.heap.set(0);
         self.held.set(0);
         self.seen.set(base);
         self.allocated.set(0);
@@ -221,7 +210,7 @@ impl Run {
     }
 
     pub(crate) fn charge_call(&self) -> mlua::Result<()> {
-        self.charge(if self.is_legacy() { legacy::CALL } else { CALL })
+        self.charge(self.prices.call)
     }
 
     /// Charges and runs a library function that does not call back into the script.
@@ -231,7 +220,7 @@ impl Run {
     /// [`check_fits`](Self::check_fits) calls [`check_memory`](Self::check_memory) as it goes.
     pub(crate) fn native<T>(&self, lua: &Lua, function: impl FnOnce() -> mlua::Result<T>) -> mlua::Result<T> {
         self.charge_call()?;
-        if self.is_legacy() {
+        if legacy::checks_memory_in_allocator(self.model) {
             return function();
         }
         self.collect_if_due(lua)?;
@@ -242,40 +231,40 @@ impl Run {
         result
     }
 
-    /// Ends the run if Lua uses more memory than it may. Under legacy prices the allocator does that.
+    /// Ends the run if Lua uses more memory than it may.
     pub(crate) fn check_memory(&self, lua: &Lua) -> mlua::Result<()> {
         let used = lua.used_memory();
-        if !self.is_legacy() && used > self.ceiling() {
+        if used > self.ceiling() && !legacy::checks_memory_in_allocator(self.model) {
             return Err(self.out_of_memory());
         }
         self.report_heap(used)
     }
 
     fn report_heap(&self, used: usize) -> mlua::Result<()> {
-        self.excess.set(used.saturating_sub(self.base.get() + OWN_MEMORY));
-        self.report(self.excess.get())
+        self.heap.set(used.saturating_sub(self.base.get()));
+        self.report(0)
     }
 
-    /// Tells the host how much is held beyond [`OWN_MEMORY`], if that has changed.
-    fn report(&self, bytes: usize) -> mlua::Result<()> {
+    /// Tells the host how much is held beyond [`OWN_MEMORY`], if that has changed. A result exists twice: it is built
+    /// outside the heap, and then copied.
+    fn report(&self, result: usize) -> mlua::Result<()> {
+        let bytes = self.heap.get().saturating_sub(OWN_MEMORY) + 2 * result.saturating_sub(OWN_MEMORY);
         let bytes = bytes - bytes % HELD_STEP;
-        if self.held.replace(bytes) == bytes || !self.is_current() {
+        if self.held.replace(bytes) == bytes || legacy::has_small_heap(self.model) {
             return Ok(());
         }
         HOST.with(|host| host.hold(bytes)).map_err(|_| self.kill(Termination::Aborted))
     }
 
-    /// Counts bytes that are read and not kept. Legacy prices cover them by the longest string.
+    /// Counts bytes that are read and not kept.
     pub(crate) fn charge_scan(&self, bytes: usize) -> mlua::Result<()> {
-        if self.is_legacy() { Ok(()) } else { self.charge(bytes as u64 / BYTES_PER_INSTRUCTION) }
+        self.charge(bytes as u64 / self.prices.scanned_bytes)
     }
 
     /// An empty table for a list of this length, in the layout that appending the elements would give it.
     pub(crate) fn list(&self, lua: &Lua, length: usize) -> mlua::Result<Table> {
-        if self.is_legacy() || length == 0 {
-            return lua.create_table();
-        }
-        lua.create_table_with_capacity(length.min(MAX_RESERVED).next_power_of_two(), 0)
+        let capacity = length.min(self.prices.reserved_elements);
+        lua.create_table_with_capacity(if capacity == 0 { 0 } else { capacity.next_power_of_two() }, 0)
     }
 
     /// Counts work on the bytes of a string. A very long one sends the run to a fresh state.
@@ -283,9 +272,7 @@ impl Run {
         if bytes > self.free_bytes.get() / 8 && !self.fresh.get() {
             return Err(self.out_of_memory());
         }
-        if self.is_legacy() {
-            self.surcharge.note_string(bytes);
-        } else {
+        if !self.surcharge.covers_string(bytes) {
             self.paid.set(self.paid.get().saturating_add(bytes));
             self.note_string(bytes)?;
         }
@@ -301,9 +288,7 @@ impl Run {
 
     /// Counts a list of values that a script gets at once, and can pass on in one instruction.
     pub(crate) fn widen(&self, values: usize) -> mlua::Result<()> {
-        if self.is_legacy() {
-            self.surcharge.note_list(values);
-        }
+        self.surcharge.note_list(values);
         self.charge(values as u64)
     }
 
@@ -329,13 +314,17 @@ impl Run {
         self.nesting.set(self.nesting.get().saturating_sub(weight));
     }
 
-    /// Terminates the run if `bytes` exceeds its memory limit. The caller charges for the bytes.
+    /// Terminates the run if a string of this size would not fit into its heap. The caller charges for the bytes.
     pub(crate) fn check_fits(&self, bytes: usize) -> mlua::Result<()> {
-        if bytes > self.memory.get() {
+        if bytes.saturating_add(self.heap.get()) > self.memory.get() && !legacy::has_small_heap(self.model) {
             return Err(self.out_of_memory());
         }
-        // A result is built outside the heap, and then copied.
-        self.report(self.excess.get() + 2 * bytes.saturating_sub(OWN_MEMORY))
+        self.check_reply(bytes)
+    }
+
+    /// The same for a reply, which stays outside the heap.
+    pub(crate) fn check_reply(&self, bytes: usize) -> mlua::Result<()> {
+        if bytes > self.memory.get() { Err(self.out_of_memory()) } else { self.report(bytes) }
     }
 
     /// Checks and charges for a string before it is allocated.
@@ -352,8 +341,12 @@ impl Run {
 
     /// Collects garbage between two ticks: a thousand instructions can leave more of it than there is memory.
     pub(crate) fn collect_if_due(&self, lua: &Lua) -> mlua::Result<()> {
-        let is_due = self.fresh.get() && !self.is_legacy() && lua.used_memory() > self.collect_at.get();
-        if is_due { self.account_for_memory(lua) } else { Ok(()) }
+        let is_due = self.fresh.get() && lua.used_memory() > self.collect_at.get();
+        if is_due && !legacy::checks_memory_in_allocator(self.model) {
+            self.account_for_memory(lua)
+        } else {
+            Ok(())
+        }
     }
 
     /// Charges for what was allocated since the last call, and collects garbage if that is due.
@@ -362,7 +355,7 @@ impl Run {
         let grown = now.saturating_sub(self.seen.replace(now));
         let allocated = self.allocated.get() + grown;
         self.allocated.set(allocated);
-        let string = if self.is_legacy() { legacy::string_in(grown) } else { 0 };
+        let string = self.surcharge.string_in(grown);
         let free = self.free_bytes.get();
         if !self.fresh.get() {
             // Leave the warm state well before a fresh one would start charging, or nodes would count differently.
@@ -370,14 +363,12 @@ impl Run {
             return if costs_more { Err(self.out_of_memory()) } else { Ok(()) };
         }
         if string > free / 8 {
-            self.surcharge.note_string(string);
+            self.surcharge.covers_string(string);
         }
         let unpaid = grown.saturating_sub(paid);
         self.structure.set(self.structure.get().saturating_add(unpaid));
         if allocated > self.uncharged.get() {
-            self.charge(
-                unpaid as u64 / if self.is_legacy() { legacy::BYTES_ALLOCATED } else { BYTES_ALLOCATED },
-            )?;
+            self.charge(unpaid as u64 / self.prices.allocated_bytes)?;
         }
         if now > self.collect_at.get() {
             self.collect(lua)?;
@@ -392,11 +383,15 @@ impl Run {
         // A full collection starts the automatic one again.
         lua.gc_stop();
         let live = lua.used_memory();
-        let walked = if self.is_legacy() { live } else { live.min(self.structure.get()) };
+        let walked = if legacy::walks_strings(self.model) { live } else { live.min(self.structure.get()) };
         self.charge(walked as u64 / BYTES_COLLECTED)?;
         self.seen.set(live);
         // A high limit is no reason to keep much garbage.
-        let most = if self.is_current() { live + live.max(self.uncharged.get()) } else { usize::MAX };
+        let most = if legacy::has_small_heap(self.model) {
+            usize::MAX
+        } else {
+            live + live.max(self.uncharged.get())
+        };
         self.collect_at.set(((live + self.ceiling()) / 2).min(most));
         Ok(())
     }
@@ -404,7 +399,11 @@ impl Run {
     /// Notes that the script uses a table as a metatable.
     pub(crate) fn remember(&self, lua: &Lua, metatable: &Table) -> mlua::Result<()> {
         // Only a fresh state collects while a script runs.
-        if self.fresh.get() && !self.is_current() { self.metatables.add(lua, metatable) } else { Ok(()) }
+        if self.fresh.get() && legacy::hashes_addresses(self.model) {
+            self.metatables.add(lua, metatable)
+        } else {
+            Ok(())
+        }
     }
 
     /// An error with this Lua value.

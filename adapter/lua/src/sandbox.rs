@@ -109,7 +109,7 @@ impl Builder {
         let mut eval_env = self.environment(&globals, &prelude, &protect)?;
         self.missing(&load_globals, &prelude)?;
         let mut library_env = self.environment(&function_globals, &prelude, &protect)?;
-        if !self.run.is_legacy() {
+        if !legacy::lacks_meters(self.run.model) {
             let (proxies, next_match) = ([&eval_env, &library_env], self.native(text::next_match)?);
             let meters = Meters::new(&self.lua, &self.run, proxies, &self.stock, next_match)?;
             [eval_env, library_env] = self.run.meters.get_or_init(|| meters).environments.clone();
@@ -117,7 +117,7 @@ impl Builder {
         let entry = prelude.get("entry")?;
         let xpcall = self.stock.get("xpcall")?;
         let handler = self.handler()?;
-        if self.run.is_current() {
+        if !legacy::hashes_addresses(self.run.model) {
             // From now on, collections change no table: see `deterministic.h`.
             self.stock.get::<Function>("collectgarbage")?.call::<()>(("setstepmul", 0))?;
         }
@@ -196,7 +196,7 @@ impl Builder {
     }
 
     fn prelude(&self, native: &Table) -> mlua::Result<Table> {
-        let keys = if self.run.is_current() { include_str!("keys.lua") } else { legacy::KEYS };
+        let keys = legacy::keys(self.run.model).unwrap_or(include_str!("keys.lua"));
         let source = include_str!("prelude.lua").replacen("--[[keys.lua]]", keys, 1);
         let prelude = self.lua.load(source).set_name(PRELUDE).into_function()?;
         prelude.call((native, &self.stock, tables::READ_ONLY, legacy::UNORDERED))
@@ -260,7 +260,7 @@ impl Builder {
         self.define(&structs, pack::FUNCTIONS)?;
         let cjson = self.lua.create_table()?;
         self.define(&cjson, json::FUNCTIONS)?;
-        if self.run.has_array_metatable() {
+        if !legacy::lacks_array_metatable(self.run.model) {
             self.define(&cjson, &[json::ARRAY_METATABLE_SETTING])?;
         }
         json::describe(&cjson)?;
@@ -490,7 +490,7 @@ fn load_string(args: &Args<'_>) -> mlua::Result<MultiValue> {
     args.run.charge(10 * code.len() as u64 + (code.len() as u64 / 9).pow(2))?;
     args.run.charge_scan(name.len())?;
     let compiled = compile(args.lua, &code, &name).and_then(|function| {
-        if args.run.is_legacy() {
+        if args.run.meters.get().is_none() {
             return Ok(function);
         }
         meters::instrumented(args.lua, Chunk::read(&function.dump(false))?)

@@ -3,6 +3,7 @@
 use mlua::{MultiValue, Table, Value};
 
 use crate::args::{Args, as_text, one, type_name};
+use crate::legacy;
 
 type Results = mlua::Result<MultiValue>;
 
@@ -44,11 +45,10 @@ fn concat(args: &Args<'_>) -> Results {
             let kind = type_name(&item);
             return Err(args.fail(format!("invalid value ({kind}) at index {at} in table for 'concat'")));
         };
+        let separator = if at == last { &[] } else { &separator[..] };
+        args.run.check_fits(joined.len() + text.len() + separator.len())?;
         joined.extend_from_slice(&text);
-        if at != last {
-            joined.extend_from_slice(&separator);
-        }
-        args.run.check_fits(joined.len())?;
+        joined.extend_from_slice(separator);
     }
     args.run.check_size(joined.len())?;
     args.one_string(joined)
@@ -61,7 +61,7 @@ fn insert(args: &Args<'_>) -> Results {
         2 => table.raw_set(end, args.get(2))?,
         3 => {
             let at = i64::from(args.integer(2)? as i32);
-            if !args.run.is_legacy() && (1..=end).contains(&at) {
+            if (1..=end).contains(&at) && !legacy::shifts_singly(args.run.model) {
                 args.run.charge(SHIFT * at.abs_diff(end))?;
                 return table.raw_insert(at, args.get(3)).map(|()| MultiValue::new());
             }
@@ -85,13 +85,11 @@ fn remove(args: &Args<'_>) -> Results {
     }
     let table = writable(args, 1)?;
     let removed: Value = table.raw_get(at)?;
-    if !args.run.is_legacy() && at < end {
+    if legacy::shifts_singly(args.run.model) {
+        legacy::shift_down(args.run, table, at..end)?;
+    } else if at < end {
         args.run.charge(SHIFT * at.abs_diff(end))?;
         return table.raw_remove(at).map(|()| one(removed));
-    }
-    for to in at..end {
-        args.run.charge(20)?;
-        table.raw_set(to, table.raw_get::<Value>(to + 1)?)?;
     }
     table.raw_set(end, Value::Nil)?;
     Ok(one(removed))

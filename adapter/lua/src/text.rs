@@ -112,7 +112,8 @@ fn search_for(args: &Args<'_>, find: bool) -> Results {
     let plain = !matches!(args.get(4), Value::Nil | Value::Boolean(false));
     if find && (plain || !has_specials(&pattern)) {
         let found = memchr::memmem::find(&subject[init..], &pattern).map(|at| init + at);
-        let end = found.filter(|_| !args.run.is_legacy()).unwrap_or(subject.len());
+        let end =
+            found.filter(|_| !crate::legacy::charges_whole_subject(args.run.model)).unwrap_or(subject.len());
         args.run.charge((end - init + pattern.len()) as u64 / 8)?;
         return Ok(found.map_or_else(nothing, |at| range(at, at + pattern.len())));
     }

@@ -87,7 +87,7 @@ fn results_are_correct_around_each_change_of_code_path() {
     let cases: [(&[usize], &str); 7] = [
         (&[json::PART], "return #cjson.encode(('/'):rep(n)) / 2 - 1"),
         (&[pattern::BATCH as usize], "return #('a'):rep(n):match('a*')"),
-        (&[run::MAX_RESERVED], "return #redis.call(('x'):rep(n))"),
+        (&[crate::prices::Prices::CURRENT.reserved_elements], "return #redis.call(('x'):rep(n))"),
         (&[31, 0xff, 0xffff], "return #copy(('x'):rep(n))"),
         (&[15, 0xffff], "local t = {} for i = 1, n do t[i] = 1 end return #copy(t)"),
         (&[15, 0xffff], "local t = {} for i = 1, n do t[i - 1] = 1 end return #copy(t) + 1"),
@@ -162,6 +162,19 @@ fn the_host_decides_on_a_heap_beyond_the_memory_that_a_script_owns() {
     let cases = [(0, 0), (1, 0), (1, 1)];
     assert_eq!(cases.map(|(steps, accepted)| fits(CostModel::Current, steps, accepted)), [true, false, true]);
     assert!(fits(CostModel::WithoutObjectKeys, 1, 0));
+}
+
+#[test]
+fn a_result_that_cannot_fit_beside_the_heap_is_not_built() {
+    let run = |megabytes: usize| {
+        let source = format!("local a = ('a'):rep(100e6) return #('b'):rep({megabytes}e6)");
+        let mut interpreter = Interpreter::new(Limits { memory: 200_000_000, ..Limits::default() }).unwrap();
+        // Building it would hold more than this.
+        let mut host = Tight(if megabytes < 100 { usize::MAX } else { 70_000_000 });
+        let script = Script::parse(source.into()).unwrap();
+        format!("{:?}", interpreter.eval(&script, &[], &[], StateKind::Fresh, &mut host))
+    };
+    assert_eq!([99, 101].map(run), ["Ok(Integer(99000000))", "Err(OverLimit(Memory))"]);
 }
 
 #[test]
