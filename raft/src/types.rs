@@ -52,6 +52,8 @@ pub struct Peer {
     /// The id of the node's data directory, once announced. It never changes for a member: a node that presents another
     /// id has lost its data.
     pub data: Option<DataId>,
+    /// The cluster version at which the log begins, if this member has written its first entry.
+    pub founded_at: Option<u16>,
 }
 
 /// Membership entries by node id.
@@ -71,8 +73,8 @@ pub enum TargetRole {
     ReplacedBy(NodeId),
 }
 
-/// The stored and wire format of a [`Peer`]: two strings, for compatibility. A non-default target role and the data
-/// directory id follow the client address as space-separated attributes.
+/// The stored and wire format of a [`Peer`]: two strings, for compatibility. A non-default target role and the other
+/// fields follow the client address as space-separated attributes.
 #[derive(Serialize, Deserialize)]
 struct StoredPeer<Text = String> {
     raft: Text,
@@ -89,7 +91,8 @@ impl Serialize for Peer {
                 TargetRole::Gone => f.write_str(" gone")?,
                 TargetRole::ReplacedBy(node) => write!(f, " replaced-by={node}")?,
             }
-            self.data.map_or(Ok(()), |data| write!(f, " data={data}"))
+            self.data.map_or(Ok(()), |data| write!(f, " data={data}"))?;
+            self.founded_at.map_or(Ok(()), |version| write!(f, " founded-at={version}"))
         });
         StoredPeer { raft: format_args!("{}", self.raft), resp: format_args!("{}{attributes}", self.resp) }
             .serialize(serializer)
@@ -117,6 +120,9 @@ impl TryFrom<StoredPeer> for Peer {
                     peer.target = TargetRole::ReplacedBy(node.parse().map_err(|_| unknown())?);
                 }
                 Some(("data", data)) => peer.data = Some(data.parse().map_err(|_| unknown())?),
+                Some(("founded-at", version)) => {
+                    peer.founded_at = Some(version.parse().map_err(|_| unknown())?)
+                }
                 _ => return Err(unknown()),
             }
         }
@@ -182,7 +188,13 @@ mod tests {
     fn every_target_round_trips_and_an_unknown_one_is_an_error() {
         for target in [TargetRole::Voter, TargetRole::Learner, TargetRole::Gone, TargetRole::ReplacedBy(7)] {
             for (resp, data) in [("", None), ("b:2", None), ("", Some(DataId(7))), ("b:2", Some(DataId(7)))] {
-                let peer = Peer { raft: "a:1".to_owned(), resp: resp.to_owned(), target, data };
+                let peer = Peer {
+                    raft: "a:1".to_owned(),
+                    resp: resp.to_owned(),
+                    target,
+                    data,
+                    founded_at: data.map(|_| 8),
+                };
                 let stored = postcard::to_vec(&peer).unwrap();
                 assert_eq!(postcard::from_bytes::<Peer>(&stored).unwrap(), peer);
             }

@@ -8,7 +8,7 @@
 //! the cluster version, and CockroachDB calls the step finalization.
 //!
 //! A node serves clients at the newest version, or at [`PREVIOUS`] until finalization. Below that it only replays, and
-//! the leader raises the version by itself. Every log begins at [`FIRST`], so a new cluster starts in the same way.
+//! the leader raises the version by itself. A new cluster starts at the newest version, which its first entry names.
 //!
 //! [`adapter::version`] lists the features of each version.
 

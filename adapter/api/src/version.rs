@@ -18,8 +18,12 @@ pub const CURRENT: u16 = 8;
 
 /// The commands of a script are charged only by the meter of commands.
 pub const WITH_SINGLE_METER: u16 = 8;
+/// The first entry of a log names the version at which it begins.
+pub const WITH_FOUNDING: u16 = 8;
 /// A scope can say that its commands were deferred before.
 pub const WITH_KEPT_PLACES: u16 = 8;
+/// A scope can limit its replies to the memory that their node has reserved, and so can a forwarded read.
+pub const WITH_RESERVED_REPLIES: u16 = 8;
 /// Scripts can iterate over tables with objects as keys, and a large Lua heap counts as memory of the command.
 pub const WITH_OBJECT_KEYS: u16 = 8;
 /// The picks of `SPOP` with a count are independent of each other.

@@ -48,14 +48,17 @@ pub(crate) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, timeou
     asking.join_all().await.into_iter().collect()
 }
 
-/// Encodes a response. The previous release ignores the standing at its end.
+/// Encodes a response. The previous release ignores the fields at its end.
 pub(crate) fn encode(said: &Introduction) -> Vec<u8> {
-    wire::encode(&(said, &said.standing))
+    wire::encode(&(said, &said.standing, said.newest))
 }
 
 fn decode(body: &[u8]) -> Result<Introduction, wire::Malformed> {
-    let whole =
-        wire::decode(body).map(|(said, standing): (Introduction, _)| Introduction { standing, ..said });
+    let whole = wire::decode(body).map(|(said, standing, newest): (Introduction, _, _)| Introduction {
+        standing,
+        newest,
+        ..said
+    });
     whole.or_else(|_| wire::decode(body))
 }
 

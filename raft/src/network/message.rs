@@ -82,6 +82,9 @@ pub(crate) struct Introduction {
     /// It travels [after the rest](super::introductions). `None` before Raft starts, and from the previous release.
     #[serde(skip)]
     pub(crate) standing: Option<Box<Standing>>,
+    /// The newest cluster version that the responder supports. It travels there too, and is 0 from the previous release.
+    #[serde(skip)]
+    pub(crate) newest: u16,
 }
 
 /// A member's log, for a requester whose data directory is a copy.

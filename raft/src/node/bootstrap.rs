@@ -12,8 +12,8 @@
 //!   member that is still opening its data is waited for;
 //! - otherwise the node waits.
 //!
-//! The member with the lowest id writes the first membership, with the reported data directory ids. The others start
-//! Raft once they have received the same reports, and wait for that membership.
+//! The member with the lowest id writes the first membership, with the reported data directory ids and the cluster
+//! version. The others start Raft once they have received the same reports, and wait for that membership.
 //!
 //! The same applies to a node that was restored from a backup and has not been in a cluster since. Its log starts at
 //! the backup's index instead of 0, and restoring a lost node a second time is refused.
@@ -31,6 +31,7 @@ use crate::network::message::{InitialState, Introduction, Stage};
 use crate::network::peers::Peers;
 use crate::start_error::StartError;
 use crate::types::{Members, NodeId, Peer, Raft};
+use crate::version;
 
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// How long the first founder waits for the others to start Raft, so that they can vote in the first election.
@@ -55,11 +56,19 @@ pub(super) struct AdmissionCheck<'a> {
     pub(super) members: &'a Members,
 }
 
+/// The members that form a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Founders {
+    pub(super) data: BTreeMap<NodeId, DataId>,
+    /// The newest cluster version that all of them support.
+    pub(super) version: u16,
+}
+
 /// How an empty node proceeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
-    /// There is no cluster yet; these founders form it.
-    Form(BTreeMap<NodeId, DataId>),
+    /// There is no cluster yet.
+    Form(Founders),
     /// A leader will bring this node up to date.
     Join,
 }
@@ -89,15 +98,13 @@ impl AdmissionCheck<'_> {
     }
 
     /// Writes the first membership if this node has the lowest id; otherwise waits for it.
-    pub(super) async fn form(
-        &self,
-        raft: &Raft,
-        founders: &BTreeMap<NodeId, DataId>,
-    ) -> Result<(), StartError> {
+    pub(super) async fn form(&self, raft: &Raft, founders: &Founders) -> Result<(), StartError> {
         if self.members.keys().next() == Some(&self.me.id) {
             self.wait_until_all_run().await?;
             let member = |(id, peer): (&NodeId, &Peer)| {
-                (*id, Peer { data: founders.get(id).copied(), ..peer.clone() })
+                let founded_at =
+                    Some(founders.version).filter(|it| *id == self.me.id && *it >= version::WITH_FOUNDING);
+                (*id, Peer { data: founders.data.get(id).copied(), founded_at, ..peer.clone() })
             };
             let members: Members = self.members.iter().map(member).collect();
             return match raft.initialize(members).await {
@@ -208,7 +215,8 @@ fn decide(me: &Newcomer, heard: &Answers) -> Option<Result<Admission, StartError
         .collect();
     founders.insert(me.id, me.data);
     let all_empty = me.beginning.members.iter().all(|id| founders.contains_key(id));
-    (me.may_form && all_empty).then_some(Ok(Admission::Form(founders)))
+    let version = given().map(|(_, said)| said.newest).fold(version::newest(), u16::min);
+    (me.may_form && all_empty).then_some(Ok(Admission::Form(Founders { data: founders, version })))
 }
 
 /// Admits this node once the leader certainly has a quorum without it. Returns `None` while that is unknown.

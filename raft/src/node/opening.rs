@@ -119,6 +119,7 @@ impl Opened {
             stage,
             asker: RequesterInfo::default(),
             standing: None,
+            newest: crate::version::newest(),
         }
     }
 

@@ -96,6 +96,7 @@ mod tests {
             stage: Stage::Member { leads, voters: vec![(1..=voters).collect()] },
             asker: RequesterInfo { matched: leads.then_some(7), ..RequesterInfo::default() },
             standing: Some(standing(voters, entry(term, index)).into()),
+            newest: crate::version::CURRENT,
         }
     }
 

@@ -81,6 +81,7 @@ mod tests {
             stage,
             asker,
             standing: None,
+            newest: crate::version::CURRENT,
         };
         Answers::from([(2, Answer::Given(said)), (3, Answer::Nothing)])
     }

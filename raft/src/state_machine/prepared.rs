@@ -64,6 +64,9 @@ impl Prepared {
                     }
                 }
                 EntryPayload::Membership(membership) => {
+                    if let Some(version) = membership.nodes().find_map(|(_, peer)| peer.founded_at) {
+                        mark.raise_version(version)?;
+                    }
                     mark.set_membership(StoredMembership::new(Some(entry.log_id), membership));
                 }
             }

@@ -22,6 +22,7 @@ fn introduction(id: NodeId, term: u64, stage: Stage, asker: RequesterInfo) -> An
         stage,
         asker,
         standing: None,
+        newest: crate::version::CURRENT,
     })
 }
 
@@ -33,6 +34,7 @@ fn empty(id: NodeId) -> Answer {
         stage,
         asker: RequesterInfo::default(),
         standing: None,
+        newest: crate::version::CURRENT,
     })
 }
 
@@ -50,6 +52,7 @@ fn follower(id: NodeId, term: u64) -> Answer {
         stage,
         asker: RequesterInfo::default(),
         standing: None,
+        newest: crate::version::CURRENT,
     })
 }
 
@@ -74,8 +77,14 @@ fn wiped(decision: Option<Result<Admission, StartError>>) -> String {
 
 #[test]
 fn a_cluster_is_formed_when_every_member_has_said_that_it_is_empty() {
-    let all = Admission::Form((1..=3).map(|id| (id, DataId(u128::from(id)))).collect());
-    assert_eq!(decided(empty(2), empty(3)).unwrap().unwrap(), all);
+    let data = || (1..=3).map(|id| (id, DataId(u128::from(id)))).collect();
+    for (newest, version) in [(0, 0), (version::CURRENT, version::CURRENT), (u16::MAX, version::CURRENT)] {
+        let three = Answer::Given(Introduction { newest, ..empty(3).given().unwrap().clone() });
+        assert_eq!(
+            decided(empty(2), three).unwrap().unwrap(),
+            Admission::Form(Founders { data: data(), version })
+        );
+    }
     for missing in [Answer::Nothing, Answer::Starting, Answer::Refusal("401".to_owned()), follower(3, 1)] {
         assert!(decided(empty(2), missing.clone()).is_none(), "{missing:?}");
     }

@@ -93,7 +93,7 @@ fn own_place_beside(replica: &Replica, known: &Peer) -> Peer {
     let own = own_place(&replica.config.load());
     let or = |own: String, known: &str| if own.is_empty() { known.to_owned() } else { own };
     let (raft, resp) = (or(own.raft, &known.raft), or(own.resp, &known.resp));
-    Peer { raft, resp, target: known.target, data: Some(replica.log.data()) }
+    Peer { raft, resp, data: Some(replica.log.data()), ..*known }
 }
 
 async fn announce(replica: &Replica) -> Result<Announced, AnnounceError> {

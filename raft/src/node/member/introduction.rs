@@ -40,7 +40,14 @@ pub(super) fn introduce_to(
             Stage::Member { leads, voters: membership.get_joint_config().clone() }
         }
     };
-    Introduction { data: replica.log.data(), vote: replica.vote(), stage, asker, standing }
+    Introduction {
+        data: replica.log.data(),
+        vote: replica.vote(),
+        stage,
+        asker,
+        standing,
+        newest: crate::version::newest(),
+    }
 }
 
 pub(super) fn standing(replica: &Replica) -> Standing {
