@@ -37,6 +37,17 @@ impl Drop for Reservation {
     }
 }
 
+/// A pool that grants nothing. It keeps what it wraps until its last reservation ends.
+struct Fixed<T>(T);
+
+impl<T: Send + Sync> Pool for Fixed<T> {
+    fn grow(&self, _: usize, _: usize) -> bool {
+        false
+    }
+
+    fn release(&self, _: usize) {}
+}
+
 /// A read was abandoned. It should run again once this many bytes are reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused(pub usize);
@@ -45,6 +56,17 @@ impl Reservation {
     /// Takes over `bytes` that the pool has granted.
     pub fn new(pool: Arc<dyn Pool>, allowance: usize, bytes: usize) -> Self {
         Self { pool, allowance, bytes }
+    }
+
+    /// For a read within the [`covered`] bytes of another node.
+    pub fn fixed(bytes: usize) -> Self {
+        Self::new(Arc::new(Fixed(())), bytes, 0)
+    }
+
+    /// Reservations for several replies, which together keep this one until the last of them ends.
+    pub fn shares(self) -> impl Iterator<Item = Self> {
+        let (bytes, pool) = (self.bytes, Arc::new(Fixed(self)));
+        std::iter::repeat_with(move || Self::new(Arc::clone(&pool) as _, 0, bytes))
     }
 
     /// The bytes that it holds of the pool.
@@ -133,6 +155,12 @@ pub fn fetch(bytes: u64) -> Outcome<()> {
     report(0, |running| running.fetched = bytes)
 }
 
+/// The bytes that the read may take without asking the pool.
+pub fn covered() -> usize {
+    let of = |it: &Reservation| it.bytes.max(it.allowance);
+    RUNNING.try_with(|running| of(&running.borrow().reservation)).unwrap_or(usize::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -171,6 +199,17 @@ mod tests {
         for (bytes, expected) in [(100, Ok(0)), (101, Ok(113)), (800, Ok(900)), (801, Err(Refused(1602)))] {
             assert_eq!(reserved(|| fetch(bytes)).await, expected);
         }
+    }
+
+    #[test]
+    fn a_reservation_lasts_as_long_as_its_last_share() {
+        let pool = Arc::new(Small(10.into()));
+        let mut shares = Vec::from_iter(Reservation::new(Arc::clone(&pool) as _, 0, 10).shares().take(2));
+        let left = [(); 2].map(|()| {
+            shares.pop();
+            pool.0.load(Relaxed)
+        });
+        assert_eq!(left, [10, 0]);
     }
 
     #[tokio::test]

@@ -9,6 +9,8 @@ pub const MEMORY_EXCEEDED: &str =
 pub const WORK_EXCEEDED: &str = "ERR command needs more work than limits.command_work; it changed nothing";
 /// The error of a command that needs too much disk space.
 pub const DISK_EXCEEDED: &str = "OOM command needs more disk space than is available; it changed nothing";
+/// Rolls back a command whose reply exceeds the [limit of its scope](crate::batch::Scope::reply_limit). No client sees it.
+pub const REPLY_EXCEEDED: &str = "ERR the reply needs more memory than is reserved";
 
 /// An edit of up to this many elements of a list is charged for shifting at most [`MAX_SHIFT_BYTES`] of the others. A
 /// storage that would move more must write the list anew, so that it can spill it.
@@ -23,7 +25,7 @@ pub const fn shift_bytes(len: u64) -> u64 {
 
 /// Whether a command has exceeded one of its limits.
 pub fn is_exceeded(stop: &Stop) -> bool {
-    matches!(stop, Stop::Error(text) if [MEMORY_EXCEEDED, WORK_EXCEEDED, DISK_EXCEEDED].contains(&&**text))
+    matches!(stop, Stop::Error(text) if [MEMORY_EXCEEDED, WORK_EXCEEDED, DISK_EXCEEDED, REPLY_EXCEEDED].contains(&&**text))
 }
 
 /// Amounts of resources: what a command has used, or may use.
@@ -77,6 +79,8 @@ pub struct Measured {
     pub kept: Usage,
     /// The most memory that was in use at once.
     pub peak_memory: u64,
+    /// What its reply counts for the [limit of its scope](crate::batch::Scope::reply_limit).
+    pub reply: u64,
 }
 
 /// A use of resources that the keyspace cannot derive from the primitives that a command calls.

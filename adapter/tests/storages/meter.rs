@@ -1,7 +1,7 @@
 //! The embedded engine and the reference storage meter commands alike.
 
 use adapter::batch::{Assembly, Scope};
-use adapter::command::{DEFERRED, refusal};
+use adapter::command::{DEFERRED, Deferral, refusal};
 use adapter::embedded::EmbeddedAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::usage::{DISK_EXCEEDED, FEW_EDITS, MEMORY_EXCEEDED, Usage, WORK_EXCEEDED};
@@ -15,12 +15,16 @@ const SMALL: Usage = Usage::new(MIB, 1_000_000, u64::MAX);
 
 /// Commands separated by `;`. A `~` stands for a blank inside a word.
 fn commands(text: &str, limits: Usage, is_transaction: bool) -> CommandBuffer {
+    in_scope(text, Scope { is_transaction, is_deferrable: true, ..Scope::new(limits) })
+}
+
+fn in_scope(text: &str, scope: Scope) -> CommandBuffer {
     let mut commands = CommandBuffer::default();
     for line in text.split_terminator(';') {
         let words: Vec<_> = line.split_whitespace().map(|word| word.replace('~', " ")).collect();
         commands.push_in(Some(0), &words.iter().map(String::as_bytes).collect::<Vec<_>>());
     }
-    commands.in_scope(Scope { limits, is_transaction, is_deferrable: true })
+    commands.in_scope(scope)
 }
 
 fn position(index: u64) -> Position {
@@ -155,6 +159,50 @@ async fn a_full_entry_defers_costly_commands_and_whatever_follows_them() {
         assert_eq!(deferred, [false, is_full, is_full, is_full, is_full, false]);
         assert_eq!(all.run("EXISTS b c d e", AMPLE).await, [Reply::Integer(if is_full { 0 } else { 4 })]);
     }
+}
+
+fn with_reply_limit(text: &str, limit: u64, is_transaction: bool) -> CommandBuffer {
+    in_scope(text, Scope { is_transaction, reply_limit: Some(limit), ..Scope::new(AMPLE) })
+}
+
+#[tokio::test]
+async fn a_command_whose_reply_exceeds_the_limit_is_rolled_back_and_deferred() {
+    let all = Replicas::with(&large_keys()).await;
+    let Reply::Bulk(session) = all.run("RAFT.SESSION OPEN 60", AMPLE).await.remove(0) else { panic!() };
+    let once = format!("RAFT.ONCE {} 1 RPOP l 10", session.escape_ascii());
+    let script = "EVAL redis.call('INCR','n')return(redis.call('LPOP','l',10)) 0";
+    let calls =
+        ["LPOP l 10", "RAFT.IF none 0 SPOP s 10", "XREADGROUP GROUP g c COUNT 10 STREAMS x >", script, &once];
+    all.run("XGROUP CREATE x g 0", AMPLE).await;
+    for (is_transaction, call) in [false, true].into_iter().flat_map(|kind| calls.map(|call| (kind, call))) {
+        let text = format!(
+            "SET a 1; {}; SET b 1; GETDEL b",
+            call.replace(" 1 RPOP", &format!(" {} RPOP", 1 + u8::from(is_transaction)))
+        );
+        let probe = "LLEN l; SCARD s; GET n; XPENDING x g; EXISTS b";
+        all.run("DEL a", AMPLE).await;
+        let before = all.run(probe, AMPLE).await;
+        let groups = [with_reply_limit(&text, 128 << 10, is_transaction), commands("EXISTS a", AMPLE, true)];
+        let mut replies = all.apply(Batch::new(1, 2, &groups)).await;
+        assert_eq!(replies.pop(), Some(Reply::Integer((!is_transaction).into())), "{call}");
+        let Deferral { answered, reply_bytes } = Deferral::of(&replies).unwrap();
+        assert_eq!(answered, usize::from(!is_transaction), "{call}");
+        assert!((190_000..210_000).contains(&reply_bytes.unwrap()), "{call}: {reply_bytes:?}");
+        assert_eq!(all.run(probe, AMPLE).await, before, "{call}");
+
+        let replies =
+            all.apply(Batch::new(1, 2, [&with_reply_limit(&text, 256 << 10, is_transaction)])).await;
+        assert!(Deferral::of(&replies).is_none() && replies[1].size() > 200_000, "{call}");
+    }
+}
+
+#[tokio::test]
+async fn the_replies_of_a_scope_share_its_limit() {
+    let all = Replicas::with(&large_keys()).await;
+    let groups = [(); 2].map(|()| with_reply_limit(&"LPOP l;".repeat(5), 64 << 10, false));
+    let replies = all.apply(Batch::new(1, 2, &groups)).await;
+    assert!(replies.chunks(5).all(|replies| Deferral::of(replies).unwrap().answered == 3));
+    assert_eq!(all.run("LLEN l", AMPLE).await, [Reply::Integer(94)]);
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ use super::Blocked;
 use super::message::Turn;
 use super::put_back::Pop;
 use super::queue::Offer;
-use super::turns::{pops_of, push_call};
+use super::turns::{pops_of, push_call, scope};
 use super::waiters::Waiter;
 
 /// The maximum number of pops appended to one write. Further clients are served after it.
@@ -99,7 +99,7 @@ impl Blocked {
                 Err(_) => Vec::new(),
             };
             let index = outcome.as_ref().map(|committed| committed.index);
-            let turns = this.end_turns(joined.iter().map(|(_, waiter)| waiter), index, replies);
+            let turns = this.end_turns(joined.iter().map(|(_, waiter)| waiter), index, replies, None);
             for ((key, waiter), turn) in joined.iter().zip(turns) {
                 this.settle(key, waiter.id, turn);
             }
@@ -116,7 +116,10 @@ impl Blocked {
             for id in self.queue.claim(&key, kind, count.min(MAX_ATTACHED_POPS - joined.len())) {
                 match self.eligible(id) {
                     Some(waiter) if waiter.begin_turn() => {
-                        push_call(commands, &waiter, &key);
+                        // If the reply is large, the pop is deferred, and the client gets a turn of its own.
+                        let (mut pop, account) = (CommandBuffer::default(), &waiter.account);
+                        push_call(&mut pop, &waiter, &key);
+                        commands.append(&pop.in_scope(scope(account, account.free_reply_limit())));
                         let call = waiter.wait.call();
                         let call: Vec<&[u8]> = call.iter().map(|arg| &arg[..]).collect();
                         gifts.extend(PushedElements::of(key.database, &call));
@@ -143,6 +146,7 @@ mod tests {
     use super::*;
     use crate::blocked::Waiting;
     use crate::connection::fixture::Fixture;
+    use crate::shared::account::Account;
 
     /// Returns a node on which `count` clients are blocked on the list `k`.
     async fn blocked_clients(count: usize) -> (Fixture, Vec<Waiting>) {
@@ -152,7 +156,8 @@ mod tests {
         assert!(blocked.inform_queue(true));
         let args: [&[u8]; 3] = [b"BLPOP", b"k", b"0"];
         let wait = adapter::command::blocking::Wait::of(resolve(&args).unwrap(), &args).unwrap();
-        let clients = (0..count).map(|_| blocked.wait(&node.client, 0, wait.clone())).collect();
+        let account = Account::new(Arc::clone(&node.shared), Arc::clone(&node.client));
+        let clients = (0..count).map(|_| blocked.wait(&account, 0, wait.clone())).collect();
         (node, clients)
     }
 

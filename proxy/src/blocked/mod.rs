@@ -57,7 +57,7 @@ pub(crate) use waiters::Waiting;
 use waiters::{Waiter, Waiters};
 use wind_down::WindDown;
 
-use crate::clients::Client;
+use crate::shared::account::Account;
 
 /// This node's blocked clients and, on the leader, the cluster-wide queue.
 pub(crate) struct Blocked {
@@ -113,9 +113,9 @@ impl Blocked {
     }
 
     /// Blocks a client until the returned guard is dropped.
-    pub(crate) fn wait(self: &Arc<Self>, client: &Arc<Client>, database: u8, wait: Wait) -> Waiting {
+    pub(crate) fn wait(self: &Arc<Self>, account: &Arc<Account>, database: u8, wait: Wait) -> Waiting {
         let id = self.last_id.fetch_add(1, Relaxed) + 1;
-        let waiter = self.waiters.add(Waiter::new(id, Arc::clone(client), database, wait));
+        let waiter = self.waiters.add(Waiter::new(id, Arc::clone(account), database, wait));
         if !waiter.wait.takes() {
             self.readers.add(&waiter);
         } else if !self.inform_queue(false) {

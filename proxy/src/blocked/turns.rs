@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use adapter::command::acl;
+use adapter::batch::Scope;
+use adapter::command::{Deferral, acl};
 use adapter::keyspace::Kind;
+use adapter::read_memory::Reservation;
+use adapter::usage::Usage;
 use adapter::{CommandBuffer, DatabaseKey, Reply};
 use raft::ProposeError;
 
@@ -12,35 +15,45 @@ use super::message::Turn;
 use super::put_back::Pop;
 use super::waiters::{Answer, Waiter};
 use crate::resp::errors::RespError;
+use crate::shared::account::{Account, ReplyMemory, reserved_for};
 
 impl Blocked {
     /// Proposes the pops of these clients on `key`, in order. Returns the outcome for each.
     pub(super) async fn take_turn(self: &Arc<Self>, key: &DatabaseKey, ids: &[u64]) -> Vec<Turn> {
         let _in_flight = self.in_flight.token();
         let (mut turns, mut taking) = (Vec::with_capacity(ids.len()), Vec::new());
-        let mut commands = CommandBuffer::default();
-        for id in ids {
-            let Some(waiter) = self.eligible(*id) else {
-                turns.push(Turn::Gone);
-                continue;
-            };
-            turns.push(Turn::Busy);
-            if waiter.begin_turn() {
-                push_call(&mut commands, &waiter, key);
-                taking.push((turns.len() - 1, waiter));
+        for (place, id) in ids.iter().enumerate() {
+            let waiter = self.eligible(*id);
+            turns.push(if waiter.is_some() { Turn::Busy } else { Turn::Gone });
+            taking.extend(waiter.filter(|waiter| waiter.begin_turn()).map(|waiter| (place, waiter)));
+        }
+        let mut reply_bytes = None;
+        while let Some(account) = taking.first().map(|(_, waiter)| Arc::clone(&waiter.account)) {
+            let memory = reserve_replies(&account, reply_bytes, taking.len()).await;
+            for (place, waiter) in taking.extract_if(.., |(_, waiter)| waiter.has_left()) {
+                waiter.miss();
+                turns[place] = Turn::Gone;
             }
-        }
-        if taking.is_empty() {
-            return turns;
-        }
-        let pops = || pops_of(0, taking.iter().map(|(_, waiter)| waiter)).collect();
-        let (index, replies) = match self.propose_pops(commands, pops).await {
-            Ok(committed) => (Ok(committed.index), committed.replies),
-            Err(error) => (Err(error), Vec::new()),
-        };
-        let ended = self.end_turns(taking.iter().map(|(_, waiter)| waiter), index.as_ref().copied(), replies);
-        for ((place, _), turn) in taking.iter().zip(ended) {
-            turns[*place] = turn;
+            if taking.is_empty() {
+                break;
+            }
+            let mut commands = CommandBuffer::default();
+            taking.iter().for_each(|(_, waiter)| push_call(&mut commands, waiter, key));
+            let pops = || pops_of(0, taking.iter().map(|(_, waiter)| waiter)).collect();
+            let (index, replies) =
+                match self.propose_pops(commands.in_scope(scope(&account, memory.limit)), pops).await {
+                    Ok(committed) => (Ok(committed.index), committed.replies),
+                    Err(error) => (Err(error), Vec::new()),
+                };
+            let deferral = Deferral::of(&replies);
+            reply_bytes = deferral.and_then(|deferral| deferral.reply_bytes);
+            let deferred = taking.split_off(deferral.map_or(taking.len(), |deferral| deferral.answered / 2));
+            let waiters = taking.iter().map(|(_, waiter)| waiter);
+            let ended = self.end_turns(waiters, index.as_ref().copied(), replies, memory.reservation);
+            for ((place, _), turn) in taking.iter().zip(ended) {
+                turns[*place] = turn;
+            }
+            taking = deferred;
         }
         turns
     }
@@ -51,13 +64,15 @@ impl Blocked {
         waiters: impl Iterator<Item = &'a Arc<Waiter>>,
         index: Result<u64, &ProposeError>,
         replies: Vec<Reply>,
+        reservation: Option<Reservation>,
     ) -> Vec<Turn> {
-        let mut replies = replies.into_iter();
+        let (mut replies, mut shares) =
+            (replies.into_iter(), reservation.into_iter().flat_map(Reservation::shares));
         let end = |waiter: &Arc<Waiter>| match index {
-            Ok(index) => self.end_turn(waiter, index, [replies.next(), replies.next()]),
+            Ok(index) => self.end_turn(waiter, index, [replies.next(), replies.next()], shares.next()),
             // The pop may have been applied. Report the unknown outcome, as for any write.
             Err(error @ ProposeError::Unknown) => {
-                waiter.serve(Answer { reply: error.reply(), index: None });
+                waiter.serve(Answer { reply: error.reply(), index: None, reservation: None });
                 Turn::Served
             }
             Err(_) => {
@@ -69,8 +84,17 @@ impl Blocked {
     }
 
     /// Delivers a popped element, or restores it if the client has disconnected.
-    fn end_turn(self: &Arc<Self>, waiter: &Waiter, index: u64, replies: [Option<Reply>; 2]) -> Turn {
-        let [kind, reply] = replies;
+    fn end_turn(
+        self: &Arc<Self>,
+        waiter: &Waiter,
+        index: u64,
+        [kind, reply]: [Option<Reply>; 2],
+        reservation: Option<Reservation>,
+    ) -> Turn {
+        if Deferral::of(reply.as_slice()).is_some() {
+            waiter.miss();
+            return Turn::Busy;
+        }
         // Consumers of a deleted group must receive the error.
         let is_kind = waiter.wait.kind == Kind::Stream
             || matches!(&kind, Some(Reply::Status(kind)) if *kind == waiter.wait.kind.name());
@@ -79,11 +103,29 @@ impl Blocked {
             waiter.miss();
             return Turn::Missed;
         };
-        if let Some(Answer { reply, .. }) = waiter.serve(Answer { reply, index: Some(index) }) {
+        if let Some(Answer { reply, .. }) = waiter.serve(Answer { reply, index: Some(index), reservation }) {
             self.put_back([(waiter.database, &waiter.wait, &reply)]);
         }
         Turn::Served
     }
+}
+
+/// The memory for the replies to this many pops, on the account of the first. Waits only if an earlier attempt has reached
+/// `reply_bytes`.
+async fn reserve_replies(account: &Arc<Account>, reply_bytes: Option<u64>, pops: usize) -> ReplyMemory {
+    let Some(limit) = reply_bytes.map(|bytes| account.raise_reply_limit(bytes, pops)) else {
+        let mut guess = account.guess_replies();
+        // Each client has a free limit of its own.
+        guess.limit = guess.limit.max(account.free_reply_limit().map(|limit| limit << pops.ilog2()));
+        return guess;
+    };
+    ReplyMemory { limit: Some(limit), reservation: Some(account.reserve(reserved_for(limit)).await) }
+}
+
+/// The limits of pops. They need none for the disk, because they only remove or move elements.
+pub(super) fn scope(account: &Account, reply_limit: Option<u64>) -> Scope {
+    let limits = &account.shared.config.load().limits;
+    Scope { reply_limit, ..Scope::new(Usage::new(limits.command_memory, limits.command_work, u64::MAX)) }
 }
 
 /// Appends `TYPE` and the client's pop. If the key has changed type, the client stays blocked instead of failing.

@@ -7,9 +7,10 @@ use std::time::Instant;
 
 use adapter::Reply;
 use adapter::command::blocking::Wait;
+use adapter::read_memory::Reservation;
 
 use super::Blocked;
-use crate::clients::Client;
+use crate::shared::account::Account;
 use crate::users::SessionUser;
 
 /// A client that is blocked or has just been served.
@@ -18,7 +19,7 @@ pub(super) struct Waiter {
     pub(super) database: u8,
     pub(super) wait: Wait,
     pub(super) since: Instant,
-    client: Arc<Client>,
+    pub(super) account: Arc<Account>,
     state: Mutex<State>,
     /// Set when a stream that the client reads may have changed.
     is_to_look: AtomicBool,
@@ -36,21 +37,21 @@ enum State {
 }
 
 /// The result of a blocking command.
-#[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) reply: Reply,
     /// The log index of the pop, if it was applied.
     pub(crate) index: Option<u64>,
+    pub(crate) reservation: Option<Reservation>,
 }
 
 impl Waiter {
-    pub(super) fn new(id: u64, client: Arc<Client>, database: u8, wait: Wait) -> Self {
+    pub(super) fn new(id: u64, account: Arc<Account>, database: u8, wait: Wait) -> Self {
         let state = Mutex::new(State::Waiting);
-        Self { id, database, wait, since: Instant::now(), client, state, is_to_look: AtomicBool::new(false) }
+        Self { id, database, wait, since: Instant::now(), account, state, is_to_look: AtomicBool::new(false) }
     }
 
     pub(super) fn user(&self) -> SessionUser {
-        self.client.shown().user.clone()
+        self.account.client.shown().user.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -60,7 +61,7 @@ impl Waiter {
     /// Wakes the client to repeat its stream read.
     pub(super) fn look(&self) {
         if !self.is_to_look.swap(true, Ordering::AcqRel) {
-            self.client.nudge();
+            self.account.client.nudge();
         }
     }
 
@@ -74,13 +75,18 @@ impl Waiter {
         waits
     }
 
+    /// Whether the client has disconnected during its turn.
+    pub(super) fn has_left(&self) -> bool {
+        matches!(*self.state(), State::Abandoned)
+    }
+
     /// Records that the pop returned nothing.
     pub(super) fn miss(&self) {
         let mut state = self.state();
         *state = if matches!(*state, State::Turn) { State::Waiting } else { State::Over };
         drop(state);
         // A timeout or close may have been deferred during the pop.
-        self.client.nudge();
+        self.account.client.nudge();
     }
 
     /// Delivers the result of the pop. Returns it if the client has disconnected.
@@ -92,13 +98,13 @@ impl Waiter {
         }
         *state = State::Answered(answer);
         drop(state);
-        self.client.nudge();
+        self.account.client.nudge();
         None
     }
 
     /// Delivers `reply` without popping. Returns `false` unless the client was waiting.
     pub(super) fn unblock(&self, reply: Reply) -> bool {
-        self.begin_turn() && self.serve(Answer { reply, index: None }).is_none()
+        self.begin_turn() && self.serve(Answer { reply, index: None, reservation: None }).is_none()
     }
 }
 
@@ -158,7 +164,7 @@ impl Waiters {
     }
 
     pub(super) fn of_client(&self, client: u64) -> Option<Arc<Waiter>> {
-        self.all().waiting.values().find(|waiter| waiter.client.id == client).cloned()
+        self.all().waiting.values().find(|waiter| waiter.account.client.id == client).cloned()
     }
 
     pub(super) fn len(&self) -> usize {
@@ -179,7 +185,7 @@ impl Waiters {
     /// Wakes each blocked connection to recheck whether it should stay on this node.
     pub(super) fn nudge_all(&self) {
         for waiter in self.all().waiting.values() {
-            waiter.client.nudge();
+            waiter.account.client.nudge();
         }
     }
 }

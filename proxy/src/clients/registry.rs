@@ -8,7 +8,6 @@ use std::time::Instant;
 
 use conf::Live;
 use dashmap::DashMap;
-use tokio::sync::SemaphorePermit;
 
 use super::client::{Client, Directive};
 use super::memory::ClientMemory;
@@ -56,32 +55,22 @@ impl Clients {
     pub(crate) fn remove(&self, client: &Client) {
         self.by_id.remove(&client.id);
         self.memory.forget(client);
-        self.replies.count(client, 0, false, false);
+        self.replies.count(client, 0, false);
     }
 
     fn level(&self, bound: usize) -> Level {
         Level { total: self.memory.total(), bound }
     }
 
-    /// Grows the reservation of a read, if that needs no wait.
+    /// Grows a reservation, if that needs no wait.
     pub(crate) fn grow_reservation(&self, client: &Client, from: usize, to: usize, bound: usize) -> bool {
         self.replies.grow(client, from, to, self.level(bound))
     }
 
-    /// Waits until `bytes` are reserved for a read, and evicts stalled clients meanwhile.
+    /// Waits until `bytes` are reserved, and evicts stalled clients meanwhile.
     pub(crate) async fn reserve(&self, client: &Client, bytes: usize, bound: impl Fn() -> usize) {
         let evict = || self.memory.evict_stalled(bound(), &self.by_id, Instant::now());
         self.replies.reserve(client, bytes, || self.level(bound()), evict).await;
-    }
-
-    /// Waits until a write may be proposed, and evicts stalled clients meanwhile.
-    pub(crate) async fn admit_write(
-        &self,
-        client: &Client,
-        bound: impl Fn() -> usize,
-    ) -> Option<SemaphorePermit<'_>> {
-        let evict = || self.memory.evict_stalled(bound(), &self.by_id, Instant::now());
-        self.replies.admit_write(client, || self.level(bound()), evict).await
     }
 
     /// Evicts the largest clients while the total memory exceeds `bound`.
@@ -200,7 +189,7 @@ mod tests {
             let clients = Clients::default();
             let client = client(&clients, bytes, true);
             client.usage.no_evict.store(no_evict, Relaxed);
-            clients.replies.count(&client, bytes, false, true);
+            clients.replies.count(&client, bytes, true);
             let due = client.connected()
                 + STALL_TIMEOUT
                 + Duration::from_millis(client.usage.moved_ms.load(Relaxed));

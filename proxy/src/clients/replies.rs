@@ -1,21 +1,18 @@
 //! Admits large replies to the [client memory](super::memory) before they are built.
 //!
-//! A read [reserves](adapter::read_memory) what it needs. Once its reply is encoded, the connection's output counts
+//! A command [reserves](crate::shared::account) what it needs. Once its reply is encoded, the connection's output counts
 //! instead, until it is sent. A reservation is granted in three cases:
 //!
 //! * It fits within the limit, and no earlier one waits.
 //! * It is large, no earlier one waits, and the other large replies take at most a [share](SHARES) of the limit. So
-//!   a read that exceeds the limit runs alone.
+//!   one that exceeds the limit runs alone.
 //! * It is [small](SMALL), and the other small replies take at most such a share. So these do not wait for large ones.
-//!
-//! The reply to a write is built when the log is applied, which cannot wait. So it is *unreserved*, and while such
-//! replies alone exceed the limit, further writes wait before they are proposed.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::sync::Notify;
 
 use super::client::Client;
 use super::usage::LARGE;
@@ -28,8 +25,6 @@ const SHARES: usize = 8;
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a waiting command looks for such clients.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// The writes that are proposed at once after they have waited. Their replies have an unknown size.
-const WRITES_AT_ONCE: usize = 4;
 
 #[derive(Default)]
 struct Totals {
@@ -38,7 +33,7 @@ struct Totals {
     /// Reservations and outputs, by their size.
     small: usize,
     large: usize,
-    /// The reads in the queue.
+    /// The commands in the queue.
     waiting: usize,
 }
 
@@ -61,24 +56,15 @@ pub(super) struct Level {
 }
 
 /// The large replies of all clients, and the commands that wait for them to be sent.
+#[derive(Default)]
 pub(crate) struct Replies {
     totals: Mutex<Totals>,
-    /// The outputs that contain an unreserved reply.
-    unreserved: AtomicUsize,
-    /// Held by the read that has waited longest.
+    /// Held by the command that has waited longest.
     queue: tokio::sync::Mutex<()>,
-    writes: Semaphore,
     freed: Notify,
 }
 
-impl Default for Replies {
-    fn default() -> Self {
-        let (totals, unreserved, queue, freed) = Default::default();
-        Self { totals, unreserved, queue, writes: Semaphore::new(WRITES_AT_ONCE), freed }
-    }
-}
-
-/// Counts a read as waiting until it is dropped.
+/// Counts a command as waiting until it is dropped.
 struct Waiting<'a>(&'a Replies);
 
 impl Drop for Waiting<'_> {
@@ -92,13 +78,8 @@ impl Replies {
         self.totals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a connection's output contains a large unreserved reply.
-    pub(crate) fn has_unreserved(&self) -> bool {
-        self.unreserved.load(Relaxed) > 0
-    }
-
     /// Records the memory of a connection's output. `has_moved` means that the client has read, or has been given more.
-    pub(crate) fn count(&self, client: &Client, bytes: usize, is_unreserved: bool, has_moved: bool) {
+    pub(crate) fn count(&self, client: &Client, bytes: usize, has_moved: bool) {
         let usage = &client.usage;
         // These are never evicted here, so nothing may wait for them.
         let is_exempt = || client.is_replica() || usage.no_evict.load(Relaxed);
@@ -110,9 +91,6 @@ impl Replies {
         if has_moved || before == 0 {
             usage.moved_ms.store(client.connected().elapsed().as_millis() as u64, Relaxed);
         }
-        let unreserved = if is_unreserved { bytes } else { 0 };
-        self.unreserved
-            .fetch_add(unreserved.wrapping_sub(usage.unreserved.swap(unreserved, Relaxed)), Relaxed);
         if bytes != before {
             usage.output.store(bytes, Relaxed);
             self.totals().resize(before, bytes);
@@ -153,7 +131,8 @@ impl Replies {
         self.freed.notify_waiters();
     }
 
-    /// Waits in order of arrival until `bytes` are reserved. The client must have no large output.
+    /// Waits in order of arrival until `bytes` are reserved. `evict` closes a stalled client, and returns whether
+    /// one is being closed.
     pub(super) async fn reserve(
         &self,
         client: &Client,
@@ -167,32 +146,10 @@ impl Replies {
         self.totals().waiting += 1;
         let _waiting = Waiting(self);
         let _turn = self.queue.lock().await;
-        self.wait_until(|| self.grant(client, 0, bytes, level(), true), evict).await;
-    }
-
-    /// Waits while the unreserved replies exceed the limit. The permit is held until the write has its reply.
-    pub(super) async fn admit_write(
-        &self,
-        client: &Client,
-        level: impl Fn() -> Level,
-        evict: impl Fn() -> bool,
-    ) -> Option<SemaphorePermit<'_>> {
-        let has_room = || self.unreserved.load(Relaxed) <= level().bound;
-        // A client with a large output could wait for itself. It is throttled after its next reply instead.
-        if has_room() || client.usage.output.load(Relaxed) > 0 {
-            return None;
-        }
-        let permit = self.writes.acquire().await.ok();
-        self.wait_until(has_room, evict).await;
-        permit
-    }
-
-    /// `evict` closes a stalled client, and returns whether one is being closed.
-    async fn wait_until(&self, is_done: impl Fn() -> bool, evict: impl Fn() -> bool) {
         let mut next_check = Instant::now();
         loop {
             let freed = self.freed.notified();
-            if is_done() {
+            if self.grant(client, 0, bytes, level(), true) {
                 return;
             }
             if Instant::now() >= next_check && !evict() {
@@ -212,7 +169,6 @@ pub(super) fn stalled_for(client: &Client, now: Instant) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
     use std::sync::Arc;
 
     use futures_util::FutureExt;
@@ -242,7 +198,7 @@ mod tests {
     fn a_read_exceeds_the_limit_only_beside_few_large_replies() {
         for n in SHARE - 1..=SHARE + 1 {
             let replies = Replies::default();
-            replies.count(&client(), n, false, true);
+            replies.count(&client(), n, true);
             assert_eq!(replies.grow(&client(), 0, 2 * BOUND, EMPTY), n <= SHARE);
             assert!(!replies.grow(&client(), 0, 2 * BOUND, EMPTY));
         }
@@ -253,7 +209,7 @@ mod tests {
         let (replies, sending) = (Replies::default(), client());
         assert!(replies.grow(&client(), 0, 2 * BOUND, EMPTY));
         assert!(!replies.grow(&client(), 0, SMALL + 1, FULL));
-        replies.count(&sending, SMALL, false, true);
+        replies.count(&sending, SMALL, true);
         assert!(!replies.grow(&sending, 0, 1, FULL));
         let granted = (0..100).filter(|_| replies.grow(&client(), 0, SMALL, FULL)).count();
         assert_eq!(granted, SHARE / SMALL);
@@ -272,19 +228,5 @@ mod tests {
         assert!(second.now_or_never().is_none());
         replies.release(BOUND);
         assert!(replies.grow(&client, 0, BOUND, EMPTY));
-    }
-
-    #[tokio::test]
-    async fn writes_wait_while_unreserved_replies_exceed_the_limit() {
-        for (n, is_unreserved) in [(BOUND, true), (BOUND + 1, true), (BOUND + 1, false)] {
-            let (replies, slow, writer) = (Replies::default(), client(), client());
-            replies.count(&slow, n, is_unreserved, true);
-            assert!(replies.admit_write(&slow, || FULL, || false).now_or_never().is_some());
-            let mut write = pin!(replies.admit_write(&writer, || FULL, || false));
-            let waits = (&mut write).now_or_never().is_none();
-            assert_eq!(waits, n > BOUND && is_unreserved);
-            replies.count(&slow, LARGE, is_unreserved, true);
-            assert!(!replies.has_unreserved() && (!waits || write.now_or_never().is_some()));
-        }
     }
 }

@@ -81,9 +81,8 @@ pub(crate) struct Usage {
     pub(super) moving: AtomicUsize,
     /// Its share of the memory of clients that are being evicted.
     pub(super) leaving: AtomicUsize,
-    /// Its share of the large [replies](super::replies), and of the unreserved ones.
+    /// Its share of the large [replies](super::replies).
     pub(super) output: AtomicUsize,
-    pub(super) unreserved: AtomicUsize,
     /// The age of the connection when that output last moved.
     pub(super) moved_ms: AtomicU64,
     /// A command is running instead of sending, so it is not the client that holds up the output.

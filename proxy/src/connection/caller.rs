@@ -17,6 +17,7 @@ use crate::resp::RequestLimits;
 use crate::resp::errors::{Unserved, is_failure};
 use crate::session::Session;
 use crate::shared::Shared;
+use crate::shared::account::Account;
 use crate::stats::monitors;
 use crate::stats::slow_log::is_slow;
 
@@ -28,6 +29,7 @@ pub(crate) struct Caller {
     pub(crate) shared: Arc<Shared>,
     pub(crate) client: Arc<Client>,
     pub(crate) session: Session,
+    pub(crate) account: Arc<Account>,
     /// The client's certificate, if it has one, was checked.
     pub(super) has_shown_certificate: bool,
     /// This node was the leader when the client connected.
@@ -48,12 +50,18 @@ impl Caller {
         shared.stats.connected();
         let session = Session::new(&shared.config.load(), &shared.users);
         let came_to_leader = shared.handle.proxies().has_majority() && shared.handle.lead() == Lead::Here;
-        Self { shared, client, session, has_shown_certificate: false, came_to_leader }
+        let account = Account::new(Arc::clone(&shared), Arc::clone(&client));
+        Self { shared, client, session, account, has_shown_certificate: false, came_to_leader }
     }
 
     /// The context of a command that the proxy answers itself.
     pub(super) fn context(&mut self) -> Context<'_> {
-        Context { shared: &self.shared, session: &mut self.session, client: &self.client }
+        Context {
+            shared: &self.shared,
+            session: &mut self.session,
+            client: &self.client,
+            account: &self.account,
+        }
     }
 
     /// Checks a call of this client for the log. See [`LogContext::of`].

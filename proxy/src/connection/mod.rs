@@ -13,7 +13,7 @@
 //! | [`admission`], [`routing`], [`paused`] | whether a command is rejected, redirected or delayed |
 //! | [`classify`] | how an admitted command runs |
 //! | [`commands`] | runs it |
-//! | [`reservation`] | reserves the memory of a read, or waits for it |
+//! | [`reservation`] | waits for the memory of a reply |
 //! | `write` | proposes writes to Raft and collects their replies |
 //! | [`in_process`] | runs the console's commands, without a socket |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
@@ -53,7 +53,6 @@ mod write;
 use std::sync::Arc;
 
 use adapter::Reply;
-use adapter::read_memory::Pool;
 pub(crate) use commands::time_slice::SliceQueue;
 use raft::listener::Slot;
 pub(crate) use serve::TOO_MANY;
@@ -64,7 +63,6 @@ use self::closed::Closed;
 use self::commands::pubsub::Publisher;
 use self::counts::Counts;
 use self::pushed_keys::PushedKeys;
-use self::reservation::Account;
 use self::socket::Socket;
 use self::store::Store;
 use crate::clients::Client;
@@ -79,7 +77,6 @@ pub(crate) struct Connection<S> {
     counts: Counts,
     fed: PushedKeys,
     publisher: Publisher,
-    account: Arc<dyn Pool>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
@@ -90,7 +87,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     fn with_slot(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Option<Slot>) -> Self {
         Self {
-            account: Arc::new(Account { shared: Arc::clone(&shared), client: Arc::clone(&client) }),
             caller: Caller::new(shared, client),
             socket: Socket::new(stream, slot),
             store: Store::default(),

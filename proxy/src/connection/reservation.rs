@@ -1,63 +1,56 @@
-//! Reserves the memory of a connection's reads in the node's client memory.
+//! Waits for the [memory of replies](crate::shared::account) on a connection.
 
 use std::pin::pin;
-use std::sync::Arc;
 
-use adapter::read_memory::{Pool, Refused, Reservation};
+use adapter::Reply;
+use adapter::read_memory::{Refused, Reservation};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
 use super::closed::Closed;
-use crate::clients::{Client, Directive, LARGE};
-use crate::shared::Shared;
-
-/// What a read may take without a reservation: a reply that is not yet [`LARGE`], and its encoding.
-pub(super) const ALLOWANCE: usize = 2 * LARGE;
-
-/// A client's access to the node's client memory.
-pub(super) struct Account {
-    pub(super) shared: Arc<Shared>,
-    pub(super) client: Arc<Client>,
-}
-
-impl Pool for Account {
-    fn grow(&self, from: usize, to: usize) -> bool {
-        self.shared.clients.grow_reservation(&self.client, from, to, self.shared.client_memory_bound())
-    }
-
-    fn release(&self, bytes: usize) {
-        self.shared.clients.replies.release(bytes);
-    }
-}
-
-impl Shared {
-    /// `limits.max_client_memory` in bytes.
-    pub(super) fn client_memory_bound(&self) -> usize {
-        self.clients.memory.bytes(self.config.load().limits.max_client_memory)
-    }
-}
+use crate::clients::Directive;
+use crate::shared::account::reserved_for;
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// The reservation for the first run of a read.
-    pub(super) fn empty_reservation(&self) -> Reservation {
-        Reservation::new(Arc::clone(&self.account), ALLOWANCE, 0)
-    }
-
-    /// Waits for the reservation of a read that was refused. The connection must hold no other. Its earlier replies are
-    /// sent first, so that a client that does not read holds up only itself.
+    /// Waits for the reservation of a command that was refused. The connection must hold no other. Its earlier replies
+    /// are sent first, so that a client that does not read holds up only itself.
     pub(super) async fn wait_for_reservation(
         &mut self,
         Refused(bytes): Refused,
     ) -> Result<Reservation, Closed> {
         self.socket.drain(&self.caller).await?;
-        let (shared, client) = (&self.caller.shared, &self.caller.client);
-        let mut reserve = pin!(shared.clients.reserve(client, bytes, || shared.client_memory_bound()));
+        let (mut reserve, client) = (pin!(self.caller.account.reserve(bytes)), &self.caller.client);
         while client.directive() != Directive::Close {
             tokio::select! {
-                () = &mut reserve => return Ok(Reservation::new(Arc::clone(&self.account), ALLOWANCE, bytes)),
+                reservation = &mut reserve => return Ok(reservation),
                 () = client.asked() => {}
             }
         }
         Err(Closed::Asked)
+    }
+
+    /// Reserves memory for the replies of a write until the next one is added, and returns their limit. Waits only if
+    /// a limit is `needed`.
+    pub(super) async fn reserve_replies(&mut self, needed: Option<u64>) -> Result<Option<u64>, Reply> {
+        self.socket.reservation = None;
+        let Some(bytes) = needed.map(reserved_for) else {
+            let guess = self.caller.account.guess_replies();
+            self.socket.reservation = guess.reservation;
+            return Ok(guess.limit);
+        };
+        self.socket.reservation = Some(match self.caller.account.try_reserve(bytes) {
+            Some(reservation) => reservation,
+            None => Box::pin(self.wait_for_reservation(Refused(bytes)))
+                .await
+                .map_err(|closed| self.close_after_command(&closed))?,
+        });
+        Ok(needed)
+    }
+
+    /// Ends the connection after the running command, and returns that command's error.
+    pub(super) fn close_after_command(&mut self, reason: &Closed) -> Reply {
+        self.caller.client.ask(Directive::Close);
+        self.caller.session.closing = true;
+        Reply::Error(format!("ERR the connection is closing: {reason}").into())
     }
 }

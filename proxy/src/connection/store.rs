@@ -12,7 +12,6 @@ use tokio::task::JoinHandle;
 
 use super::Connection;
 use super::caller::Caller;
-use crate::clients::Directive;
 use crate::resp::errors::RespError;
 
 /// The state that orders a connection's reads and writes against the log.
@@ -110,7 +109,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs the reads once their memory is reserved. Fails if the connection ends before that.
     async fn read_view(&mut self, calls: &[ReadCall], now_ms: u64) -> Result<Vec<ReadOutcome>, Reply> {
         self.socket.reservation = None;
-        let mut reservation = self.empty_reservation();
+        let mut reservation = self.caller.account.empty();
         loop {
             let read = self.caller.shared.handle.adapter().read_together(calls.to_vec(), now_ms);
             let refused = match reservation.run(read).await {
@@ -120,11 +119,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 }
                 Err(refused) => refused,
             };
-            reservation = self.wait_for_reservation(refused).await.map_err(|closed| {
-                self.caller.client.ask(Directive::Close);
-                self.caller.session.closing = true;
-                Reply::Error(format!("ERR the connection is closing: {closed}").into())
-            })?;
+            reservation = self
+                .wait_for_reservation(refused)
+                .await
+                .map_err(|closed| self.close_after_command(&closed))?;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The subsystems that all connections of a server use. Each owns its state; [`wiring`] connects them to their events.
 
+pub(crate) mod account;
 mod command_limits;
 mod save_queue;
 mod wiring;

@@ -22,17 +22,21 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use conf::Live;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::{Request, ask};
+use crate::apply::Progress;
 use crate::apply::quarantine::{Fault, Quarantine};
 use crate::election::leadership::Leadership;
 use crate::read::watermark::Watermark;
+use crate::types::NodeId;
+use crate::version::WITH_RESERVED_REPLIES;
 
 /// The error of a read that neither this node nor a peer can answer.
 pub const STORAGE_UNAVAILABLE: &str =
     "LOADING this node's storage is out of service, and no other member has answered the read";
 
-/// What a client's read reserves for a peer's reply, whose size is not known yet. This limits the reads in flight.
+/// What a client's read reserves for a peer's reply, whose size is not known yet. A larger one takes a second request.
 const ASSUMED_REPLY_BYTES: u64 = 4 << 20;
 
 /// Reads that a peer runs on one view, once it has applied `index`.
@@ -66,6 +70,7 @@ pub(crate) struct Guarded {
     pub(crate) watermark: Arc<Watermark>,
     pub(crate) leadership: Leadership,
     pub(crate) config: Live,
+    pub(crate) progress: watch::Receiver<Progress>,
     /// The position among the sources of the peer that has answered last.
     pub(crate) preferred: AtomicUsize,
 }
@@ -128,14 +133,16 @@ impl Guarded {
     }
 
     async fn forward(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        if let Err(refused) = read_memory::begin_command(ASSUMED_REPLY_BYTES) {
-            return vec![Reply::from(refused).into(); calls.len()];
-        }
-        if let Some(outcomes) = self.ask_peers(&calls, now_ms).await {
-            // After a refusal, the caller discards the replies.
-            let _ =
-                read_memory::begin_command(outcomes.iter().map(|outcome| outcome.reply.size() as u64).sum());
-            return outcomes;
+        let mut reserved = read_memory::begin_command(ASSUMED_REPLY_BYTES);
+        loop {
+            if let Err(refused) = reserved {
+                return vec![Reply::from(refused).into(); calls.len()];
+            }
+            match self.ask_peers(&calls, now_ms).await {
+                Some(Ok(outcomes)) => return outcomes,
+                Some(Err(needed)) => reserved = read_memory::fetch(needed as u64),
+                None => break,
+            }
         }
         // A corrupt storage still has most keys. The users are needed to let an operator log in.
         let (epoch, count) = (self.quarantine.epoch(), calls.len());
@@ -149,18 +156,22 @@ impl Guarded {
         vec![Reply::error(STORAGE_UNAVAILABLE).into(); count]
     }
 
-    async fn ask_peers(&self, calls: &[ReadCall], now_ms: u64) -> Option<Vec<ReadOutcome>> {
-        let request = Request::Read(Forwarded::new(self.watermark.index(), calls, now_ms));
+    /// The error gives the bytes that the reads need, if less is reserved.
+    async fn ask_peers(&self, calls: &[ReadCall], now_ms: u64) -> Option<Result<Vec<ReadOutcome>, usize>> {
+        let reads = Forwarded::new(self.watermark.index(), calls, now_ms);
         let peers = if self.defers_to_leader() {
             Vec::from_iter(self.leadership.leader())
         } else {
             self.quarantine.sources(self.leadership.others()).0
         };
-        let (timeout, first) =
-            (self.config.load().raft.request_timeout, self.preferred.load(Ordering::Relaxed));
+        let first = self.preferred.load(Ordering::Relaxed);
         for position in (0..peers.len()).map(|offset| (first + offset) % peers.len()) {
-            let answer = ask(&self.leadership, [peers[position]], &request, timeout).await.pop_first();
-            let Some((_, Answered { index, replies, expired })) = answer else { continue };
+            let Answered { index, replies, expired } =
+                match self.ask_peer(peers[position], reads.clone()).await {
+                    Some(Ok(answered)) => answered,
+                    Some(Err(needed)) => return Some(Err(needed)),
+                    None => continue,
+                };
             self.preferred.store(position, Ordering::Relaxed);
             self.watermark.raise(index);
             metrics::counter!("raft_proxy_forwarded_reads_total").increment(replies.len() as u64);
@@ -169,9 +180,18 @@ impl Guarded {
                 expired: keys.into_iter().map(key).collect(),
                 ..reply.into()
             };
-            return Some(replies.into_iter().zip(expired).map(outcome).collect());
+            return Some(Ok(replies.into_iter().zip(expired).map(outcome).collect()));
         }
         None
+    }
+
+    async fn ask_peer(&self, peer: NodeId, reads: Forwarded) -> Option<Result<Answered, usize>> {
+        let timeout = self.config.load().raft.request_timeout;
+        if self.progress.borrow().version < WITH_RESERVED_REPLIES {
+            return ask(&self.leadership, [peer], &Request::Read(reads), timeout).await.remove(&peer).map(Ok);
+        }
+        let request = Request::ReadWithin(reads, read_memory::covered());
+        ask(&self.leadership, [peer], &request, timeout).await.remove(&peer)
     }
 }
 

@@ -55,6 +55,9 @@ pub(crate) enum Request {
         node: NodeId,
         needs: Duration,
     },
+    /// Reads that may take the bytes that their client's node has reserved. The answer is a `Result`, whose error gives
+    /// the bytes that they need.
+    ReadWithin(guarded::Forwarded, usize),
 }
 
 /// Sends a request to several members at once. Returns the answers that arrive in time.

@@ -64,6 +64,11 @@ fn reply_bytes(mut client: Client, lines: &str, slow_until: Instant) -> usize {
 fn assert_bounded(cluster: &Cluster, lines: &str, least: usize) {
     let expected = reply_bytes(cluster.client(0), lines, Instant::now());
     assert!(expected >= least, "{lines}: {expected}");
+    assert_bounded_with(cluster, lines, expected, || {});
+}
+
+/// The same for replies of the `expected` size. `meanwhile` runs once the clients have started.
+fn assert_bounded_with(cluster: &Cluster, lines: &str, expected: usize, meanwhile: impl FnOnce()) {
     let memory = |name| process::memory(cluster.pid(0), name).unwrap() as usize;
     // This resets the peak.
     std::fs::write(format!("/proc/{}/clear_refs", cluster.pid(0)), "5").unwrap();
@@ -73,6 +78,7 @@ fn assert_bounded(cluster: &Cluster, lines: &str, least: usize) {
             let slow_until = began + Duration::from_secs(1);
             scope.spawn(move || assert_eq!(reply_bytes(client, lines, slow_until), expected, "{lines}"));
         }
+        meanwhile();
     });
     let grown = memory("VmHWM").saturating_sub(before);
     println!("{lines}: {} MiB in {:.1?}", grown / MIB, began.elapsed());
@@ -98,7 +104,62 @@ fn transactions_scripts_and_writes_get_large_replies_in_turn() {
         for lines in ["MULTI;GET k;EXEC", "EVAL_RO return(redis.call('GET','k')) 0", "GETEX k PERSIST"] {
             assert_bounded(&cluster, lines, VALUE);
         }
+        for lines in
+            ["MULTI;DEL none;GET k;EXEC", "EVAL return(redis.call('GET','k')) 0", "RAFT.DEBUG EXEC GET k"]
+        {
+            assert_bounded(&cluster, lines, VALUE);
+        }
     });
+}
+
+#[test]
+#[ignore = "make test-all: load"]
+fn writes_that_reach_the_log_together_get_large_replies_in_turn() {
+    let cluster = start(Engine::Embedded);
+    let expected = reply_bytes(cluster.client(0), "GETEX k PERSIST", Instant::now());
+    // No reply exists yet when the writes are proposed.
+    cluster.client(0).send(&[b"EVAL", b"for i = 1, 1e8 do end", b"0"]);
+    assert_bounded_with(&cluster, "GETEX k PERSIST", expected, || {});
+}
+
+#[test]
+#[ignore = "make test-all: load"]
+fn blocking_pops_get_large_elements_in_turn() {
+    let (cluster, element) = (start(Engine::Embedded), vec![b'v'; VALUE]);
+    let mut client = cluster.client(0);
+    let mut fill = |key: &[u8]| (0..CLIENTS).for_each(|_| drop(client.call_ok(&[b"RPUSH", key, &element])));
+    fill(b"queue");
+    fill(b"later");
+    let expected = encode(&[b"queue", &element]).len() + "+OK\r\n".len();
+    assert_bounded_with(&cluster, "BLPOP queue 0", expected, || {});
+    assert_bounded_with(&cluster, "BLPOP queue 0", expected, || {
+        wait_for("all to block", || {
+            client.ask("INFO clients").contains(&format!("blocked_clients:{CLIENTS}"))
+        });
+        client.check(&[("RENAME later queue", "+OK")]);
+    });
+    client.check(&[("EXISTS queue", ":0")]);
+}
+
+#[test]
+fn deferred_writes_run_once_and_blocked_clients_keep_their_order() {
+    let node = Solo::start(&[]);
+    let element = |number: u8| vec![number; 10_000 << (number % 8)];
+    let (mut client, mut blocked) = (node.client(), [(); 16].map(|()| node.client()));
+    for (before, waiter) in blocked.iter_mut().enumerate() {
+        waiter.send(&[b"BLMOVE", b"queue", b"taken", b"LEFT", b"RIGHT", b"0"]);
+        wait_for("the client to block", || node.info("blocked_clients") == (before + 1).to_string());
+    }
+    (0..16).for_each(|number| drop(client.call_ok(&[b"RPUSH", b"later", &element(number)])));
+    client.check(&[("RENAME later queue", "+OK")]);
+    for (number, waiter) in (0..).zip(&mut blocked) {
+        assert!(waiter.receive() == Frame::Bulk(element(number)), "{number}");
+    }
+    client.stream.write_all(&request("LPOP taken;INCR n").repeat(16)).unwrap();
+    for number in 0..16 {
+        assert!(client.receive() == Frame::Bulk(element(number)), "{number}");
+        assert_eq!(client.receive(), Frame::Integer(i64::from(number) + 1));
+    }
 }
 
 #[test]

@@ -15,6 +15,8 @@ const TRANSACTION: u8 = 1;
 const DEFERRABLE: u8 = 2;
 /// Only proposers read this flag.
 const KEEPS_PLACE: u8 = 4;
+/// The remaining bits are 0, or the reply limit as a power of two, counted from half of the lowest.
+const REPLY_LIMIT_SHIFT: u32 = 3;
 
 /// The limits of consecutive commands of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,12 +27,24 @@ pub struct Scope {
     pub is_transaction: bool,
     /// The commands may be skipped if their entry is full, because the client's node then proposes them again.
     pub is_deferrable: bool,
+    /// The memory that the client's node has reserved for the replies, as [`Scope::reply_limit_for`] gives it. The
+    /// command that exceeds it is rolled back, and deferred with the rest of the scope. Needs
+    /// [`WITH_RESERVED_REPLIES`](crate::version::WITH_RESERVED_REPLIES).
+    pub reply_limit: Option<u64>,
 }
 
 impl Scope {
+    /// The lowest reply limit.
+    pub const MIN_REPLY_LIMIT: u64 = 64 << 10;
+
     /// A scope of independent commands that are never deferred.
     pub const fn new(limits: Usage) -> Self {
-        Self { limits, is_transaction: false, is_deferrable: false }
+        Self { limits, is_transaction: false, is_deferrable: false, reply_limit: None }
+    }
+
+    /// The lowest reply limit that can be encoded and admits `bytes`.
+    pub fn reply_limit_for(bytes: u64) -> u64 {
+        bytes.clamp(Self::MIN_REPLY_LIMIT, Self::MIN_REPLY_LIMIT << 30).next_power_of_two()
     }
 }
 
@@ -63,10 +77,11 @@ impl Current {
             limits: Usage::new(fields.get_u64_le(), fields.get_u64_le(), fields.get_u64_le()),
             is_transaction: flags & TRANSACTION != 0,
             is_deferrable: flags & DEFERRABLE != 0,
+            reply_limit: (flags >> REPLY_LIMIT_SHIFT)
+                .checked_sub(1)
+                .map(|power| Scope::MIN_REPLY_LIMIT << power),
         };
-        let is_valid =
-            (1..=commands_left).contains(&count) && flags & !(TRANSACTION | DEFERRABLE | KEEPS_PLACE) == 0;
-        is_valid.then_some(Self { scope: Some(scope), count, read: 1 })
+        (1..=commands_left).contains(&count).then_some(Self { scope: Some(scope), count, read: 1 })
     }
 }
 
@@ -118,8 +133,11 @@ impl CommandBuffer {
         let mut fields = &mut self.bytes[..BYTES];
         fields.put_slice(&MARKER);
         fields.put_u32_le(self.count);
+        let power = |limit| 1 + (Scope::reply_limit_for(limit) / Scope::MIN_REPLY_LIMIT).ilog2() as u8;
         fields.put_u8(
-            u8::from(scope.is_transaction) * TRANSACTION + u8::from(scope.is_deferrable) * DEFERRABLE,
+            u8::from(scope.is_transaction) * TRANSACTION
+                + u8::from(scope.is_deferrable) * DEFERRABLE
+                + (scope.reply_limit.map_or(0, power) << REPLY_LIMIT_SHIFT),
         );
         for limit in [memory, work, disk] {
             fields.put_u64_le(limit);
@@ -146,7 +164,8 @@ mod tests {
     use super::*;
     use crate::batch::{Assembly, Batch};
 
-    const SCOPE: Scope = Scope { limits: Usage::new(1, 2, 3), is_transaction: true, is_deferrable: false };
+    const SCOPE: Scope =
+        Scope { is_transaction: true, reply_limit: Some(1 << 20), ..Scope::new(Usage::new(1, 2, 3)) };
 
     /// Two scopes of two commands each, and one command without a scope.
     fn sample() -> CommandBuffer {
@@ -191,11 +210,24 @@ mod tests {
     }
 
     #[test]
+    fn a_reply_limit_is_rounded_up_to_a_power_of_two() {
+        const MIN: u64 = Scope::MIN_REPLY_LIMIT;
+        for (asked, logged) in [(0, MIN), (MIN, MIN), (MIN + 1, 2 * MIN), (u64::MAX, 1 << 46)] {
+            let mut one = CommandBuffer::default();
+            one.push(&[b"PING"]);
+            let one = one.in_scope(Scope { reply_limit: Some(asked), ..SCOPE });
+            let mut commands = one.commands();
+            assert!(commands.next_into(&mut Vec::new()).unwrap());
+            assert_eq!(commands.scope(), Some(Scope { reply_limit: Some(logged), ..SCOPE }));
+        }
+    }
+
+    #[test]
     fn a_malformed_scope_is_rejected() {
         let all = sample();
         assert!((0..all.bytes().len()).all(|len| CommandBuffer::decode(&all.bytes()[..len], 5).is_err()));
-        // No commands, a scope in a scope, more commands than follow, and an unknown flag.
-        for (at, byte) in [(4, 0), (4, 3), (4, 6), (8, 8)] {
+        // No commands, a scope in a scope, and more commands than follow.
+        for (at, byte) in [(4, 0), (4, 3), (4, 6)] {
             let mut bytes = all.bytes().to_vec();
             bytes[at] = byte;
             assert!(CommandBuffer::decode(&bytes, 5).is_err(), "{at} {byte}");

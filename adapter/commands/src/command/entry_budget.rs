@@ -1,19 +1,56 @@
 //! Gives each command of a log entry its budget, and bounds the entry as a whole.
 //!
 //! Commands never share a limit with those of other clients. Instead, once an entry has used much, its remaining costly
-//! commands are *deferred*: every node skips them, and the client's node proposes them again.
+//! commands are *deferred*: every node skips them, and the client's node proposes them again. So is a command
+//! whose reply exceeds the memory that this node has reserved, after it has been rolled back.
 
-use adapter_api::Reply;
 use adapter_api::batch::Commands;
-use adapter_api::error::{Outcome, Stop};
+use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::usage::Usage;
+use adapter_api::{Reply, version};
 
-use super::meter::{Budget, Metering, disk};
-use super::{Handler, ReadBudget, Spec, legacy, scripting};
+use super::meter::{Budget, Metering, ReplyBudget, disk};
+use super::{Handler, ReadBudget, Spec, attribution, legacy, resolve, scripting};
 
 /// The reply to a deferred command. No command or script can return it.
 pub const DEFERRED: Reply = Reply::Push(Vec::new());
+
+/// The first deferred command among the replies of a scope. All later ones are deferred too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Deferral {
+    /// The number of commands before it, which have run.
+    pub answered: usize,
+    /// The bytes that the replies have reached, if that is the reason.
+    pub reply_bytes: Option<u64>,
+}
+
+impl Deferral {
+    /// Returns `None` if all commands have run.
+    pub fn of(replies: &[Reply]) -> Option<Self> {
+        replies.iter().enumerate().find_map(|(answered, reply)| match reply {
+            Reply::Push(items) => match items[..] {
+                [] => Some(Self { answered, reply_bytes: None }),
+                [Reply::Integer(bytes)] => Some(Self { answered, reply_bytes: Some(bytes.unsigned_abs()) }),
+                _ => None,
+            },
+            _ => None,
+        })
+    }
+}
+
+/// Whether the reply to one of the commands can be much larger than its arguments.
+pub fn may_have_large_reply(mut commands: Commands<'_>) -> bool {
+    let mut args = Vec::new();
+    while let Ok(true) = commands.next_into(&mut args) {
+        let args = attribution::called(&args);
+        if resolve(args).is_ok_and(|spec| Metering::of_common(spec, args, version::CURRENT) == Metering::Full)
+        {
+            return true;
+        }
+    }
+    false
+}
 
 /// An entry that has used more is full. Changing this needs a new cluster version.
 const FULL: Usage = Usage::new(32 << 20, 4_000_000, 32 << 20);
@@ -36,6 +73,8 @@ pub(super) struct EntryBudget {
     /// The budget of the last command or transaction that had one, once its usage has been added.
     ended: Option<Budget>,
     used: Usage,
+    /// The replies of the scope's commands before the running one.
+    replies: ReplyBudget,
     /// The [total](disk::total) before the entry.
     large_writes: u64,
     /// The lowest disk limit of its commands.
@@ -67,6 +106,7 @@ impl EntryBudget {
             self.end_unit();
             (self.optional, self.required, self.is_deferring) =
                 (ReadBudget::default(), ReadBudget::default(), false);
+            self.replies = ReplyBudget::new(scope.and_then(|scope| scope.reply_limit));
         }
         if !(is_transaction && commands.continues_scope()) {
             self.end_unit();
@@ -90,9 +130,13 @@ impl EntryBudget {
         }
     }
 
-    /// Takes the error with which a command of the running transaction has exceeded a limit.
-    pub(super) fn take_refusal(&mut self) -> Option<Stop> {
-        self.required.take_refusal()
+    /// The reply that replaces that of the last command, or those of its transaction, because a limit is exceeded. It is
+    /// a push, which no command or script can return.
+    pub(super) fn take_refusal(&mut self) -> Option<Reply> {
+        let error = self.required.take_refusal();
+        let shortage = self.required.metered.as_ref()?.replies.shortage().filter(|_| !self.is_deferring);
+        self.is_deferring |= shortage.is_some();
+        Some(Reply::Push(vec![shortage.map(Reply::count).or(error.map(Reply::from))?]))
     }
 
     /// Whether a command of this kind must wait for another entry.
@@ -106,7 +150,8 @@ impl EntryBudget {
     fn begin_unit(&mut self, limits: Usage, is_transaction: bool) {
         self.disk_limit = self.disk_limit.min(limits.disk);
         let ended = self.ended.take().filter(|_| !legacy::has_free_rewrites(self.version));
-        let budget = ended.map_or_else(|| Budget::new(limits), |ended| ended.next(limits));
+        let mut budget = ended.map_or_else(|| Budget::new(limits), |ended| ended.next(limits));
+        budget.replies = self.replies;
         let is_whole = is_transaction && !legacy::refuses_single_commands(self.version);
         self.required.metered = Some(if is_whole { budget.for_transaction() } else { budget });
     }
@@ -117,6 +162,7 @@ impl EntryBudget {
         if let Some(budget) = &self.required.metered {
             self.used = self.used.saturating_add(budget.used());
             self.has_flushed |= budget.has_flushed();
+            self.replies = budget.replies;
             self.ended = self.required.metered.take();
         }
     }

@@ -89,8 +89,8 @@ fn run_commands(
             _ if batch.is_silent() => {}
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
-        if let Some(error) = budget.take_refusal() {
-            transaction.refuse(keyspace, error, &mut replies);
+        if let Some(refusal) = budget.take_refusal() {
+            transaction.refuse(keyspace, refusal, &mut replies);
         }
     }
     transaction.end(keyspace);

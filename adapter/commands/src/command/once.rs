@@ -14,6 +14,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, SESSIONS};
+use adapter_api::usage::REPLY_EXCEEDED;
 use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
@@ -186,7 +187,7 @@ fn sequence(text: &[u8], version: u16) -> Outcome<u64> {
 ///
 /// An error that a script returns is `Ok`, because the script may have written before.
 fn is_rejection(outcome: &Outcome<Reply>) -> bool {
-    matches!(outcome, Err(Stop::Error(text)) if text.starts_with("OOM ") || text.starts_with("LOADING "))
+    matches!(outcome, Err(Stop::Error(text)) if text.starts_with("OOM ") || text.starts_with("LOADING ") || text == REPLY_EXCEEDED)
 }
 
 fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {

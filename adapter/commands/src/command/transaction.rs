@@ -51,14 +51,16 @@ impl Transaction {
         }
     }
 
-    /// Rolls the transaction back, if there is one. Its first reply becomes the [`refusal`], and the others null.
-    pub(super) fn refuse(&mut self, keyspace: &mut dyn KeyspaceMut, error: Stop, replies: &mut [Reply]) {
-        let Self::Open(first) = *self else { return };
-        keyspace.undo();
-        *self = Self::Refused;
+    /// Replaces the last reply by `refusal`. In a transaction, rolls that back, and replaces its first reply; the others
+    /// become null.
+    pub(super) fn refuse(&mut self, keyspace: &mut dyn KeyspaceMut, refusal: Reply, replies: &mut [Reply]) {
+        let mut first = replies.len().saturating_sub(1);
+        if let Self::Open(index) = *self {
+            keyspace.undo();
+            (*self, first) = (Self::Refused, index);
+        }
         if let Some([first, others @ ..]) = replies.get_mut(first..) {
-            // No command or script can return a push.
-            *first = Reply::Push(vec![error.into()]);
+            *first = refusal;
             others.fill(Reply::Null);
         }
     }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use adapter::batch::Scope;
+use adapter::command::Deferral;
 use adapter::command::blocking::Wait;
 use adapter::command::text::WRONG_TYPE;
 use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
@@ -96,16 +97,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
-        let commands = commands.in_scope(Scope::new(self.caller.shared.command_limits().await));
-        // A shutdown may have begun during the barrier.
-        if !self.caller.shared.blocked.wind_down.admit_pop() {
-            return Err(self.hold_until_closed().await);
+        let mut needed = None;
+        loop {
+            let reply_limit = match self.reserve_replies(needed).await {
+                Ok(limit) => limit,
+                Err(reply) => return Ok(Some(reply)),
+            };
+            let scope = Scope { reply_limit, ..Scope::new(self.caller.shared.command_limits().await) };
+            // A shutdown may have begun meanwhile.
+            if !self.caller.shared.blocked.wind_down.admit_pop() {
+                return Err(self.hold_until_closed().await);
+            }
+            let pop = Box::new(Pop { place: 0, database, wait: wait.clone() });
+            let proposed =
+                self.store.propose(&mut self.caller, commands.clone().in_scope(scope), Some(pop)).await;
+            let mut replies = proposed.unwrap_or_else(|reply| vec![reply]);
+            match Deferral::of(&replies).and_then(|deferral| deferral.reply_bytes) {
+                Some(bytes) => needed = Some(self.caller.account.raise_reply_limit(bytes, 1)),
+                None => {
+                    return Ok(replies
+                        .pop()
+                        .filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)));
+                }
+            }
         }
-        let pop = Box::new(Pop { place: 0, database, wait: wait.clone() });
-        Ok(match self.store.propose(&mut self.caller, commands, Some(pop)).await {
-            Ok(mut replies) => replies.pop().filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)),
-            Err(reply) => Some(reply),
-        })
     }
 
     /// Whether one of the keys exists in this node's storage.
@@ -126,7 +141,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let checks = wait.claim_checks();
         loop {
             let waiting = self.caller.shared.blocked.wait(
-                &self.caller.client,
+                &self.caller.account,
                 self.caller.session.database,
                 wait.clone(),
             );
@@ -185,6 +200,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 if let Some(index) = answer.index {
                     self.store.wrote(&mut self.caller, index);
                 }
+                self.socket.reservation = answer.reservation;
                 return Ok(Some(answer.reply));
             }
             if let Some(moved) = redirect(&self.caller, found.spec, args)
@@ -228,7 +244,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     ) -> Result<Reply, Closed> {
         let (timeout, database) = (wait.timeout, self.caller.session.database);
         // Register before the first read, so that no change is missed.
-        let waiting = self.caller.shared.blocked.wait(&self.caller.client, database, wait.clone());
+        let waiting = self.caller.shared.blocked.wait(&self.caller.account, database, wait.clone());
         let first = wait.first_look().into_iter().map(|args| ReadCall { database, args });
         let mut seen = match self.read_together(first.collect(), &[]).await {
             Ok(seen) => seen.into_iter(),

@@ -271,10 +271,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let shared = Arc::clone(&self.caller.shared);
         // SELECT ends a group.
         let database = self.caller.session.database;
-        let account = Arc::clone(&self.account);
+        let account = Arc::clone(&self.caller.account);
         let begin = |call: &ReadCall| {
             let read = shared.handle.adapter().read(database, call.args(requests, &user), now_ms);
-            Reservation::new(Arc::clone(&account), CONCURRENT_ALLOWANCE, 0).run(read)
+            Reservation::new(Arc::clone(&account) as _, CONCURRENT_ALLOWANCE, 0).run(read)
         };
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
@@ -285,7 +285,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 (&calls[position + 1..], if matches!(removal, Removal::Done) { 0 } else { now_ms });
             let ran = match if let Some(begun) = &mut begun { begun.next().await } else { None } {
                 Some(ran) => ran,
-                None => self.empty_reservation().run(self.read_ahead(*call, later, requests, now_ms)).await,
+                None => {
+                    self.caller.account.empty().run(self.read_ahead(*call, later, requests, now_ms)).await
+                }
             };
             let (mut outcome, mut reservation) = match ran {
                 Ok(ran) => ran,
@@ -299,7 +301,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if removes && !outcome.expired.is_empty() && matches!(removal, Removal::None) {
                 let mut keys = std::mem::take(&mut outcome.expired);
                 // The reply is void, and the next reads may have to wait for memory.
-                (begun, outcome.reply, reservation) = (None, Reply::Null, self.empty_reservation());
+                (begun, outcome.reply, reservation) = (None, Reply::Null, self.caller.account.empty());
                 // One removal for all reads of the group, not one for each.
                 for later in later {
                     slice.count_read().await;
@@ -361,7 +363,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         loop {
             let reservation = match refused {
                 Some(refused) => self.wait_for_reservation(refused).await?,
-                None => self.empty_reservation(),
+                None => self.caller.account.empty(),
             };
             match reservation.run(self.read_ahead(call, &[], requests, now_ms)).await {
                 Ok(ran) => return Ok(ran),

@@ -6,6 +6,7 @@ use adapter::command::{Group, once};
 use adapter::{Reply, Stop};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::clients::LARGE;
 use crate::connection::Connection;
 use crate::connection::closed::Closed;
 use crate::local_commands;
@@ -32,6 +33,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Runs one of the proxy's own commands, and returns its reply, if it has one.
     pub(super) async fn ask_front(&mut self, found: Found, args: &[&[u8]]) -> Option<Reply> {
+        if matches!(found.parent.unwrap_or(found.spec).name, "migrate" | "debug" | "raft.debug") {
+            // These may wait for memory, which this connection must then not hold.
+            self.socket.reservation = None;
+            if self.socket.unsent() > LARGE
+                && let Err(closed) = Box::pin(self.socket.drain(&self.caller)).await
+            {
+                return Some(self.close_after_command(&closed));
+            }
+        }
         let Self { caller, socket, counts, .. } = self;
         counts.add(found);
         counts.show_last(caller);

@@ -270,11 +270,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let data = transaction.take_signed(&self.caller.session.user).map_err(unreadable)?;
         if watched.is_empty() && once.is_empty() {
-            let replies = self.store.propose_transaction(&mut self.caller, data).await?;
+            let replies = self.propose_transaction(data).await?;
             return refusal(&replies).cloned().map_or(Ok(Some(replies)), Err);
         }
         let whole = revision::exec(once, watched, &data).map_err(Reply::from)?;
-        match self.store.propose_transaction(&mut self.caller, whole).await?.pop() {
+        match self.propose_transaction(whole).await?.pop() {
             Some(Reply::Array(replies)) if replies.len() == data.count() as usize => Ok(Some(replies)),
             Some(Reply::Array(_)) => Err(ANOTHER),
             Some(reply @ Reply::Error(_)) => Err(reply),

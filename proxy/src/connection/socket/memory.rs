@@ -9,8 +9,8 @@ use super::Socket;
 use crate::clients::{Directive, LARGE, MemoryUsage};
 use crate::connection::caller::Caller;
 use crate::connection::closed::Closed;
-use crate::connection::reservation::ALLOWANCE;
 use crate::resp::Requests;
+use crate::shared::account::ALLOWANCE;
 
 /// How often a throttled client checks whether it still is.
 const HELD_BACK: Duration = Duration::from_millis(10);
@@ -59,13 +59,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         let has_moved = !(self.counted..self.counted + LARGE).contains(&self.output.len());
         self.counted = self.output.len();
         caller.client.usage.is_busy.store(self.running.is_some(), Relaxed);
-        self.has_unreserved &= self.output.memory() > LARGE;
-        caller.shared.clients.replies.count(
-            &caller.client,
-            self.output.memory(),
-            self.has_unreserved,
-            has_moved,
-        );
+        caller.shared.clients.replies.count(&caller.client, self.output.memory(), has_moved);
         if grew || (!moves && holdings.total() >= LARGE) {
             caller.shared.clients.relieve(memory_bound(caller));
         }

@@ -46,10 +46,8 @@ pub(crate) struct Socket<S> {
     count_at: usize,
     /// The size of the output when it was last counted.
     counted: usize,
-    /// The memory of the read whose reply is added next.
+    /// The memory of the command whose reply is added next.
     pub(super) reservation: Option<Reservation>,
-    /// The output contains a large reply that had no reservation.
-    has_unreserved: bool,
     written: Written,
 }
 
@@ -72,7 +70,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             count_at: 0,
             counted: 0,
             reservation: None,
-            has_unreserved: false,
             written: Written::default(),
         }
     }
@@ -154,7 +151,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             if self.output.len() + size > most {
                 self.send_down_to(caller, most - size).await?;
             }
-            self.has_unreserved |= size > LARGE && self.reservation.is_none();
         }
         if is_slow_to_encode {
             adapter::blocking(|| self.answer(caller, reply));

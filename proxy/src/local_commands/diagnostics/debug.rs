@@ -97,8 +97,7 @@ async fn read(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     let barrier = handle.read_barrier(context.session.consistency, context.session.seen);
     barrier.await.map_err(|error| error.stop())?;
-    let args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
-    Ok(handle.adapter().read(context.session.database, args, handle.now_ms()).await.reply)
+    context.read(args, handle.now_ms()).await
 }
 
 /// A key's `DUMP` payload without the version and checksum, or `None` if the key is missing.

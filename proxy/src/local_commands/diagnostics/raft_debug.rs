@@ -3,7 +3,6 @@
 use adapter::command::{self, Handler, arg};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
-use bytes::Bytes;
 
 use super::{debug, saving};
 use crate::local_commands::context::Context;
@@ -42,6 +41,5 @@ async fn exec(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     if !matches!(spec.handler, Handler::Read(_)) {
         return Err(ONLY_READS);
     }
-    let args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
-    Ok(context.shared.handle.adapter().read(context.session.database, args, 0).await.reply)
+    context.read(args, 0).await
 }

@@ -19,6 +19,7 @@ mod target;
 use std::collections::HashSet;
 
 use adapter::error::Outcome;
+use adapter::read_memory::Reservation;
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
 use bytes::Bytes;
 use conf::Consistency;
@@ -72,6 +73,8 @@ struct Read {
     /// The remaining TTL in milliseconds; 0 for none.
     ttl: i64,
     value: Bytes,
+    /// Covers the value until it is sent.
+    _reservation: Reservation,
 }
 
 /// A key that the target has not acknowledged yet.
@@ -130,7 +133,8 @@ impl Migration<'_, '_> {
             |name: &'static [u8]| ReadCall { database, args: vec![Bytes::from_static(name), key.clone()] };
         let calls = vec![call(b"RAFT.REVISION"), call(b"PTTL"), call(b"DUMP")];
         let now_ms = shared.handle.now_ms();
-        let outcomes = shared.handle.adapter().read_together(calls, now_ms).await;
+        let read = || shared.handle.adapter().read_together(calls.clone(), now_ms);
+        let (outcomes, _reservation) = self.context.account.read(read).await;
         let replies: Vec<Reply> = outcomes.into_iter().map(|outcome| outcome.reply).collect();
         if let Some(Reply::Error(text)) = replies.iter().find(|reply| reply.is_error()) {
             return Err(Stop::Error(text.clone()));
@@ -143,7 +147,7 @@ impl Migration<'_, '_> {
         let ttl = if *ttl < 0 { 0 } else { (*ttl).max(1) };
         let deadline = (ttl > 0).then(|| now_ms.saturating_add_signed(ttl));
         let sent = Sent { key, revision: revision.to_string().into(), deadline };
-        Ok(Some(Read { sent, ttl, value: value.clone() }))
+        Ok(Some(Read { sent, ttl, value: value.clone(), _reservation }))
     }
 
     /// Sends a key to the target.

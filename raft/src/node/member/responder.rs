@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use adapter::CommandBuffer;
 use adapter::effect_hash::SCHEME;
+use adapter::read_memory::{Refused, Reservation};
 use tokio::sync::Notify;
 
 use super::apply_lag::ApplyLag;
 use super::prefetch;
 use crate::host::spawn_blocking;
 use crate::integrity::Request;
-use crate::integrity::guarded::Forwarded;
+use crate::integrity::guarded::{Answered, Forwarded};
 use crate::integrity::witnesses::Standing;
 use crate::network::body::Outgoing;
 use crate::network::wire;
@@ -46,7 +47,14 @@ impl Responder {
                 self.lag.reported(node, needs);
                 Ok(Vec::new().into())
             }
-            Request::Read(reads) => self.read(reads).await,
+            Request::Read(reads) => Ok(wire::encode(&self.read(reads).await?).into()),
+            Request::ReadWithin(reads, bytes) => {
+                let answer = match Reservation::fixed(bytes).run(self.read(reads)).await {
+                    Ok((answered, _)) => Ok(answered?),
+                    Err(Refused(needed)) => Err(needed),
+                };
+                Ok(wire::encode(&answer).into())
+            }
             Request::Fetch(wanted) => self.fetch(wanted, Asked::StreamOnly).await,
             Request::Prefetch { index, commands, count, now_ms } => {
                 let commands = CommandBuffer::decode(&commands, count).map_err(|error| error.to_string())?;
@@ -69,10 +77,9 @@ impl Responder {
         }
     }
 
-    async fn read(&self, reads: Forwarded) -> Result<Outgoing, String> {
+    async fn read(&self, reads: Forwarded) -> Result<Answered, String> {
         self.catch_up(reads.index).await?;
-        let answered = self.replica.guarded.answer(reads).await.ok_or("its storage cannot be read")?;
-        Ok(wire::encode(&answered).into())
+        Ok(self.replica.guarded.answer(reads).await.ok_or("its storage cannot be read")?)
     }
 
     pub(super) async fn fetch(

@@ -74,6 +74,7 @@ impl Components {
             watermark: Arc::clone(&self.machine.watermark),
             leadership: leadership.clone(),
             config: self.live.clone(),
+            progress: self.machine.progress.subscribe(),
             preferred: 0.into(),
         });
         let proposer = self.proposer(&leadership);

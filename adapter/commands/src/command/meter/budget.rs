@@ -91,6 +91,25 @@ pub(in crate::command) struct Budget {
     is_transaction: bool,
     /// The error with which a transaction has exceeded one.
     refusal: Option<Stop>,
+    pub(in crate::command) replies: ReplyBudget,
+}
+
+/// The replies of a scope, and its [limit](adapter_api::batch::Scope::reply_limit) for them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::command) struct ReplyBudget {
+    limit: Option<u64>,
+    used: u64,
+}
+
+impl ReplyBudget {
+    pub(in crate::command) fn new(limit: Option<u64>) -> Self {
+        Self { limit, used: 0 }
+    }
+
+    /// The bytes that the replies need, if the last one has exceeded the limit.
+    pub(in crate::command) fn shortage(self) -> Option<u64> {
+        self.limit.is_some_and(|limit| self.used > limit).then_some(self.used)
+    }
 }
 
 impl Budget {
@@ -101,6 +120,7 @@ impl Budget {
             written: Written::default(),
             is_transaction: false,
             refusal: None,
+            replies: ReplyBudget::default(),
         }
     }
 
@@ -141,6 +161,7 @@ impl Budget {
     fn meter_within(&self, left: Usage, args: &[&[u8]]) -> Meter {
         let mut meter = Meter::new(left, allowance(args), self.written.without_rows());
         meter.is_in_transaction = self.is_transaction;
+        meter.reply_limit = self.replies.limit.map(|limit| limit.saturating_sub(self.replies.used));
         meter
     }
 
@@ -169,14 +190,18 @@ impl Budget {
         if is_over { Err(Stop::text(MEMORY_EXCEEDED)) } else { Ok(()) }
     }
 
-    /// Adds what a meter has counted. Of a command that was rolled back, only the work counts.
+    /// Adds what a meter has counted. Of a command that was rolled back, only the work and the reply count.
     pub(in crate::command) fn settle(&mut self, meter: Meter, is_kept: bool) {
-        let used = meter.measured().kept.saturating_sub(meter.allowance);
         if is_kept {
-            (self.used, self.written) = (self.used.saturating_add(used), meter.written.into_inner());
+            self.add(meter.measured(), &meter);
+            self.written = meter.written.into_inner();
         } else {
-            self.add_work(used.work);
+            self.add_rolled_back(meter.measured(), &meter);
         }
+    }
+
+    fn add_rolled_back(&mut self, measured: Measured, meter: &Meter) {
+        self.add(Measured { kept: Usage::new(0, measured.kept.work, 0), ..measured }, meter);
     }
 
     /// Adds work that is already done.
@@ -192,13 +217,17 @@ impl Budget {
     /// Charges a reply that no meter has seen.
     pub(in crate::command) fn take(&mut self, reply: Reply) -> Outcome<Reply> {
         let meter = self.meter(&[]);
-        let reply = meter.end_call(Ok(reply), true)?;
-        self.add(meter.measured(), &meter);
-        Ok(reply)
+        let reply = meter.end_call(Ok(reply), true);
+        match reply {
+            Ok(_) => self.add(meter.measured(), &meter),
+            Err(_) => self.add_rolled_back(meter.measured(), &meter),
+        }
+        reply
     }
 
     fn add(&mut self, measured: Measured, meter: &Meter) {
         self.used = self.used.saturating_add(measured.kept.saturating_sub(meter.allowance));
+        self.replies.used = self.replies.used.saturating_add(measured.reply);
     }
 
     /// Runs a read.
@@ -280,7 +309,7 @@ impl Budget {
         reply
     }
 
-    /// Adopts a speculative result, if running the command now would stay within the limits.
+    /// Adopts a speculative result, if running the command now would stay within the limits. Its reply is a number.
     fn adopt(
         &mut self,
         keyspace: &mut dyn KeyspaceMut,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, Measured, Usage, WORK_EXCEEDED};
+use adapter_api::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, Measured, REPLY_EXCEEDED, Usage, WORK_EXCEEDED};
 
 /// A smaller row is charged each time that it is written.
 const MIN_TRACKED_ROW: u64 = 256;
@@ -18,6 +18,9 @@ pub(super) const UNMEASURED_KEYS: u64 = 256;
 /// A script's commands may take one step for this many instructions of its limit. The default limits of scripts and of
 /// commands then allow the same work.
 const INSTRUCTIONS_PER_STEP: u64 = 4;
+
+/// This much of each reply does not count for the reply limit, so that a long pipeline of short ones needs no reservation.
+const FREE_REPLY_BYTES: u64 = 512;
 
 /// The memory of a reply. Short elements take several times their size on the wire.
 fn memory_of(reply: &Reply) -> u64 {
@@ -88,6 +91,9 @@ pub(in crate::command) struct Meter {
     script_work: Option<u64>,
     /// The command is one of a transaction.
     pub(super) is_in_transaction: bool,
+    /// What is left of the scope's reply limit, if it has one.
+    pub(super) reply_limit: Option<u64>,
+    reply: Cell<u64>,
     /// Memory that stays in use until the commit.
     kept: Cell<u64>,
     /// Memory that is freed when the running call ends.
@@ -170,7 +176,10 @@ impl Meter {
 
     /// Charges a reply that stays in memory until the commit.
     pub(in crate::command) fn keep_reply(&self, reply: &Reply) -> Outcome<()> {
-        self.keep(memory_of(reply))
+        let bytes = memory_of(reply);
+        self.keep(bytes)?;
+        let limit = self.reply_limit.unwrap_or(u64::MAX);
+        self.add(&self.reply, bytes.saturating_sub(FREE_REPLY_BYTES), limit, REPLY_EXCEEDED)
     }
 
     /// Charges disk space.
@@ -199,7 +208,7 @@ impl Meter {
 
     pub(in crate::command) fn measured(&self) -> Measured {
         let kept = Usage::new(self.kept.get(), self.work.get(), self.disk.get());
-        Measured { kept, peak_memory: self.peak.get() }
+        Measured { kept, peak_memory: self.peak.get(), reply: self.reply.get() }
     }
 }
 
@@ -215,6 +224,17 @@ mod tests {
             assert_eq!([9, 1, 1].map(|amount| charge(&meter, amount).is_ok()), [true, true, false]);
             meter.release(11);
             assert!(meter.hold(0).is_err());
+        }
+    }
+
+    #[test]
+    fn only_the_part_of_a_reply_beyond_its_free_bytes_counts_for_the_reply_limit() {
+        let empty = memory_of(&Reply::bulk(b""));
+        for (counted, fits) in [(7, true), (8, false)] {
+            let mut meter = Meter::new(Usage::IMPLIED_LIMITS, Usage::default(), Written::default());
+            meter.reply_limit = Some(7);
+            let reply = Reply::bulk(&vec![0; (FREE_REPLY_BYTES + counted - empty) as usize]);
+            assert_eq!((meter.keep_reply(&reply).is_ok(), meter.measured().reply), (fits, counted));
         }
     }
 

@@ -27,7 +27,7 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::Keyspace;
 use adapter_api::usage::Charge;
 pub use budget::limit_reads;
-pub(super) use budget::{Budget, Metering};
+pub(super) use budget::{Budget, Metering, ReplyBudget};
 pub(super) use counters::Meter;
 pub(super) use reads::Limited;
 

@@ -41,6 +41,11 @@ fn during_a_dispute_the_leader_answers_for_all_nodes() {
             assert_eq!(together, (value, value));
         }
 
+        // The follower first reserves too little for this reply.
+        cluster.run(0, "SETRANGE large 11999999 x");
+        assert_eq!(ask::<Vec<u8>>(&mut cluster.connect(0), "GET large").unwrap().len(), 12_000_000);
+        cluster.run(0, "DEL large");
+
         let stale = |cluster: &Cluster| ask::<u64>(&mut cluster.connect(0), "RAFT.READ eventual GET k");
         [1, 2].into_iter().for_each(|index| cluster.kill(index));
         assert!(text_of(&stale(&cluster).unwrap_err()).contains("out of service"));

@@ -1,0 +1,148 @@
+//! Reserves the memory of a client's replies in the node's [client memory](crate::clients), before they are built.
+//!
+//! A read [grows its reservation](adapter::read_memory) as it runs. A write cannot, because every node must decide alike.
+//! So it carries its reservation through the log as a [reply limit](Scope::reply_limit). If that is too low, the write is
+//! rolled back, and proposed again with a higher one.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use adapter::batch::Scope;
+use adapter::read_memory::{Pool, Refused, Reservation};
+use adapter::version::WITH_RESERVED_REPLIES;
+
+use super::Shared;
+use crate::clients::{Client, LARGE};
+
+/// What a command may take without a reservation: a reply that is not yet [`LARGE`], and its encoding.
+pub(crate) const ALLOWANCE: usize = 2 * LARGE;
+/// The highest reply limit that is reserved on a guess. Sending more takes longer than a second attempt.
+const MAX_GUESS: u64 = 16 << 20;
+/// After a large reply, this many of the client's writes try the same limit first.
+const GUESSED_WRITES: u64 = 256;
+
+/// A client's access to the node's client memory.
+pub(crate) struct Account {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) client: Arc<Client>,
+    /// The reply limit that the client has needed last, and the writes that still try it.
+    guess: AtomicU64,
+    guesses_left: AtomicU64,
+}
+
+/// The reply limit of a write, and the memory that covers it.
+#[derive(Default)]
+pub(crate) struct ReplyMemory {
+    pub(crate) limit: Option<u64>,
+    pub(crate) reservation: Option<Reservation>,
+}
+
+impl Pool for Account {
+    fn grow(&self, from: usize, to: usize) -> bool {
+        self.shared.clients.grow_reservation(&self.client, from, to, self.shared.client_memory_bound())
+    }
+
+    fn release(&self, bytes: usize) {
+        self.shared.clients.replies.release(bytes);
+    }
+}
+
+impl Shared {
+    /// `limits.max_client_memory` in bytes.
+    pub(crate) fn client_memory_bound(&self) -> usize {
+        self.clients.memory.bytes(self.config.load().limits.max_client_memory)
+    }
+}
+
+impl Account {
+    pub(crate) fn new(shared: Arc<Shared>, client: Arc<Client>) -> Arc<Self> {
+        Arc::new(Self { shared, client, guess: 0.into(), guesses_left: 0.into() })
+    }
+
+    fn reservation(self: &Arc<Self>, bytes: usize) -> Reservation {
+        Reservation::new(Arc::clone(self) as _, ALLOWANCE, bytes)
+    }
+
+    /// The reservation for the first run of a read.
+    pub(crate) fn empty(self: &Arc<Self>) -> Reservation {
+        self.reservation(0)
+    }
+
+    /// Reserves memory if that needs no wait.
+    pub(crate) fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        self.grow(0, bytes).then(|| self.reservation(bytes))
+    }
+
+    /// Waits for memory. The client must hold no other reservation, and any large output of its own must keep moving.
+    pub(crate) async fn reserve(self: &Arc<Self>, bytes: usize) -> Reservation {
+        self.shared.clients.reserve(&self.client, bytes, || self.shared.client_memory_bound()).await;
+        self.reservation(bytes)
+    }
+
+    /// Runs a read, and [waits](Self::reserve) for memory as often as it is refused.
+    pub(crate) async fn read<T, F: Future<Output = T>>(
+        self: &Arc<Self>,
+        read: impl Fn() -> F,
+    ) -> (T, Reservation) {
+        let mut reservation = self.empty();
+        loop {
+            match reservation.run(read()).await {
+                Ok(ran) => return ran,
+                Err(Refused(bytes)) => reservation = self.reserve(bytes).await,
+            }
+        }
+    }
+
+    /// The reply limit that needs no reservation. Before finalization there is none.
+    pub(crate) fn free_reply_limit(&self) -> Option<u64> {
+        (self.shared.cluster_version() >= WITH_RESERVED_REPLIES).then_some(Scope::MIN_REPLY_LIMIT)
+    }
+
+    /// The memory for the first attempt of a write, which does not wait.
+    pub(crate) fn guess_replies(self: &Arc<Self>) -> ReplyMemory {
+        let limit = self.guess.load(Relaxed);
+        let is_recent = self.guesses_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
+        match is_recent.then(|| self.try_reserve(reserved_for(limit))).flatten() {
+            Some(reservation) => ReplyMemory { limit: Some(limit), reservation: Some(reservation) },
+            None => ReplyMemory { limit: self.free_reply_limit(), reservation: None },
+        }
+    }
+
+    /// The limit for the next attempt of `commands`, after replies have reached `bytes`.
+    pub(crate) fn raise_reply_limit(&self, bytes: u64, commands: usize) -> u64 {
+        let limit = Scope::reply_limit_for(bytes.saturating_mul(commands as u64).min(MAX_GUESS).max(bytes));
+        if limit <= MAX_GUESS {
+            self.guess.store(limit, Relaxed);
+            self.guesses_left.store(GUESSED_WRITES, Relaxed);
+        }
+        limit
+    }
+}
+
+/// The memory that covers a reply limit. A reply exists twice while it is encoded.
+pub(crate) fn reserved_for(reply_limit: u64) -> usize {
+    usize::try_from(reply_limit.saturating_mul(2)).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn a_raised_limit_is_tried_again_for_a_while_unless_it_is_high() {
+        let node = Fixture::start().await;
+        for (bytes, commands, limit, guessed) in [
+            (100_000, 1, 128 << 10, GUESSED_WRITES),
+            (100_000, 2, 256 << 10, GUESSED_WRITES),
+            (100_000, 1000, MAX_GUESS, GUESSED_WRITES),
+            (MAX_GUESS + 1, 1000, 2 * MAX_GUESS, 0),
+        ] {
+            let account = Account::new(Arc::clone(&node.shared), Arc::clone(&node.client));
+            assert_eq!(account.raise_reply_limit(bytes, commands), limit);
+            assert!((0..guessed).all(|_| account.guess_replies().limit == Some(limit)));
+            let usual = account.guess_replies();
+            assert!(usual.limit == Some(Scope::MIN_REPLY_LIMIT) && usual.reservation.is_none());
+        }
+    }
+}
