@@ -27,9 +27,9 @@ impl Blocked {
             turns.push(if waiter.is_some() { Turn::Busy } else { Turn::Gone });
             taking.extend(waiter.filter(|waiter| waiter.begin_turn()).map(|waiter| (place, waiter)));
         }
-        let mut reply_bytes = None;
+        let mut needed = None;
         while let Some(account) = taking.first().map(|(_, waiter)| Arc::clone(&waiter.account)) {
-            let memory = reserve_replies(&account, reply_bytes, taking.len()).await;
+            let memory = reserve_replies(&account, needed, taking.len()).await;
             for (place, waiter) in taking.extract_if(.., |(_, waiter)| waiter.has_left()) {
                 waiter.miss();
                 turns[place] = Turn::Gone;
@@ -45,9 +45,12 @@ impl Blocked {
                     Ok(committed) => (Ok(committed.index), committed.replies),
                     Err(error) => (Err(error), Vec::new()),
                 };
-            let deferral = Deferral::of(&replies);
-            reply_bytes = deferral.and_then(|deferral| deferral.reply_bytes);
-            let deferred = taking.split_off(deferral.map_or(taking.len(), |deferral| deferral.answered / 2));
+            // Each client has two replies.
+            let deferral = Deferral::of(&replies).map(|it| Deferral { answered: it.answered / 2, ..it });
+            let deferred = taking.split_off(deferral.map_or(taking.len(), |deferral| deferral.answered));
+            needed = deferral.zip(deferred.first()).and_then(|(deferral, (_, next))| {
+                next.account.next_reply_limit(deferral, deferred.len(), memory.limit)
+            });
             let waiters = taking.iter().map(|(_, waiter)| waiter);
             let ended = self.end_turns(waiters, index.as_ref().copied(), replies, memory.reservation);
             for ((place, _), turn) in taking.iter().zip(ended) {
@@ -110,10 +113,9 @@ impl Blocked {
     }
 }
 
-/// The memory for the replies to this many pops, on the account of the first. Waits only if an earlier attempt has reached
-/// `reply_bytes`.
-async fn reserve_replies(account: &Arc<Account>, reply_bytes: Option<u64>, pops: usize) -> ReplyMemory {
-    let Some(limit) = reply_bytes.map(|bytes| account.raise_reply_limit(bytes, pops)) else {
+/// The memory for the replies to this many pops, on the account of the first. Waits only if a limit is `needed`.
+async fn reserve_replies(account: &Arc<Account>, needed: Option<u64>, pops: usize) -> ReplyMemory {
+    let Some(limit) = needed else {
         let mut guess = account.guess_replies();
         // Each client has a free limit of its own.
         guess.limit = guess.limit.max(account.free_reply_limit().map(|limit| limit << pops.ilog2()));

@@ -104,14 +104,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             proposal.keep_place();
         }
         let mut replies = self.store.propose(&mut self.caller, proposal, None).await?;
-        if let Some((copy, Deferral { answered, reply_bytes })) = copy.zip(Deferral::of(&replies)) {
+        if let Some((copy, deferral)) = copy.zip(Deferral::of(&replies)) {
+            let Deferral { answered, reply_bytes } = deferral;
             let mut numbers = 0..;
             let deferred = copy.commands().rewrite(|_| numbers.next() >= Some(answered));
             *commands = deferred.map_err(|_| raft::ProposeError::Unknown.reply())?;
             replies.truncate(answered);
             retry.keeps_place = answered == 0 && reply_bytes.is_none();
-            let raise = |bytes| self.caller.account.raise_reply_limit(bytes, commands.count() as usize);
-            retry.reply_limit = reply_bytes.map(raise).or(retry.reply_limit);
+            let next = self.caller.account.next_reply_limit(deferral, commands.count() as usize, reply_limit);
+            retry.reply_limit = next.or(retry.reply_limit);
         }
         Ok(replies)
     }

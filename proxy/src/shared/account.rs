@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use adapter::batch::Scope;
+use adapter::command::Deferral;
 use adapter::read_memory::{Pool, Refused, Reservation};
 use adapter::version::WITH_RESERVED_REPLIES;
 
@@ -108,14 +109,22 @@ impl Account {
         }
     }
 
-    /// The limit for the next attempt of `commands`, after replies have reached `bytes`.
-    pub(crate) fn raise_reply_limit(&self, bytes: u64, commands: usize) -> u64 {
-        let limit = Scope::reply_limit_for(bytes.saturating_mul(commands as u64).min(MAX_GUESS).max(bytes));
+    /// The limit for the next attempt of the deferred `commands`, if the replies have exceeded the `last` one.
+    pub(crate) fn next_reply_limit(
+        &self,
+        deferral: Deferral,
+        commands: usize,
+        last: Option<u64>,
+    ) -> Option<u64> {
+        let bytes = deferral.reply_bytes?;
+        // While commands get through, a high limit need not grow.
+        let least = if deferral.answered == 0 { bytes } else { last.unwrap_or(0) };
+        let limit = Scope::reply_limit_for(bytes.saturating_mul(commands as u64).min(MAX_GUESS).max(least));
         if limit <= MAX_GUESS {
             self.guess.store(limit, Relaxed);
             self.guesses_left.store(GUESSED_WRITES, Relaxed);
         }
-        limit
+        Some(limit)
     }
 }
 
@@ -132,14 +141,19 @@ mod tests {
     #[tokio::test]
     async fn a_raised_limit_is_tried_again_for_a_while_unless_it_is_high() {
         let node = Fixture::start().await;
-        for (bytes, commands, limit, guessed) in [
-            (100_000, 1, 128 << 10, GUESSED_WRITES),
-            (100_000, 2, 256 << 10, GUESSED_WRITES),
-            (100_000, 1000, MAX_GUESS, GUESSED_WRITES),
-            (MAX_GUESS + 1, 1000, 2 * MAX_GUESS, 0),
+        for (answered, bytes, commands, limit, guessed) in [
+            (0, 100_000, 1, 128 << 10, GUESSED_WRITES),
+            (0, 100_000, 2, 256 << 10, GUESSED_WRITES),
+            (0, 100_000, 1000, MAX_GUESS, GUESSED_WRITES),
+            (0, MAX_GUESS + 1, 1000, 2 * MAX_GUESS, 0),
+            (1, MAX_GUESS + 1, 1000, MAX_GUESS, GUESSED_WRITES),
         ] {
             let account = Account::new(Arc::clone(&node.shared), Arc::clone(&node.client));
-            assert_eq!(account.raise_reply_limit(bytes, commands), limit);
+            let deferral = Deferral { answered, reply_bytes: Some(bytes) };
+            assert_eq!(
+                account.next_reply_limit(deferral, commands, Some(Scope::MIN_REPLY_LIMIT)),
+                Some(limit)
+            );
             assert!((0..guessed).all(|_| account.guess_replies().limit == Some(limit)));
             let usual = account.guess_replies();
             assert!(usual.limit == Some(Scope::MIN_REPLY_LIMIT) && usual.reservation.is_none());

@@ -24,9 +24,13 @@ const MAX_GROWTH: usize = CLIENTS * VALUE / 2;
 
 /// A node with the string `k` and the list `l`, whose values are on its Kiwi if it has one.
 fn start(engine: Engine) -> Cluster {
+    start_with(engine, &[])
+}
+
+fn start_with(engine: Engine, settings: &[(&str, &str)]) -> Cluster {
     // Writes fetch the uncached value one after the other, which takes an unoptimized build about the default timeout.
     let timeout = ("raft.request_timeout", "60s");
-    let mut cluster = Cluster::prepare(&[engine], &[LIMIT, timeout, ALL_ON_KIWI[0], ALL_ON_KIWI[1]]);
+    let mut cluster = Cluster::prepare(&[engine], &[&[LIMIT, timeout][..], &ALL_ON_KIWI, settings].concat());
     // Freed pages go back to the kernel at once, so the resident size is what is in use.
     cluster.nodes[0].environment.push(("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned()));
     cluster.form();
@@ -125,8 +129,9 @@ fn writes_that_reach_the_log_together_get_large_replies_in_turn() {
 #[test]
 #[ignore = "make test-all: load"]
 fn blocking_pops_get_large_elements_in_turn() {
-    let (cluster, element) = (start(Engine::Embedded), vec![b'v'; VALUE]);
-    let mut client = cluster.client(0);
+    // The caches would otherwise keep all elements.
+    let cluster = start_with(Engine::Embedded, &[("node.cache_memory", "64MiB")]);
+    let (mut client, element) = (cluster.client(0), vec![b'v'; VALUE]);
     let mut fill = |key: &[u8]| (0..CLIENTS).for_each(|_| drop(client.call_ok(&[b"RPUSH", key, &element])));
     fill(b"queue");
     fill(b"later");

@@ -112,13 +112,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let proposed =
                 self.store.propose(&mut self.caller, commands.clone().in_scope(scope), Some(pop)).await;
             let mut replies = proposed.unwrap_or_else(|reply| vec![reply]);
-            match Deferral::of(&replies).and_then(|deferral| deferral.reply_bytes) {
-                Some(bytes) => needed = Some(self.caller.account.raise_reply_limit(bytes, 1)),
-                None => {
-                    return Ok(replies
-                        .pop()
-                        .filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)));
-                }
+            needed = Deferral::of(&replies)
+                .and_then(|it| self.caller.account.next_reply_limit(it, 1, reply_limit));
+            if needed.is_none() {
+                return Ok(replies.pop().filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)));
             }
         }
     }
