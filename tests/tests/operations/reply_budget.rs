@@ -71,16 +71,18 @@ fn assert_bounded(cluster: &Cluster, lines: &str, least: usize) {
     assert_bounded_with(cluster, lines, expected, || {});
 }
 
-/// The same for replies of the `expected` size. `meanwhile` runs once the clients have started.
+/// The same for replies of the `expected` size. A `#` stands for the client's number, and `meanwhile` runs once
+/// the clients have started.
 fn assert_bounded_with(cluster: &Cluster, lines: &str, expected: usize, meanwhile: impl FnOnce()) {
     let memory = |name| process::memory(cluster.pid(0), name).unwrap() as usize;
     // This resets the peak.
     std::fs::write(format!("/proc/{}/clear_refs", cluster.pid(0)), "5").unwrap();
     let (before, began) = (memory("VmRSS"), Instant::now());
     scope(|scope| {
-        for client in (0..CLIENTS).map(|_| cluster.client(0)) {
-            let slow_until = began + Duration::from_secs(1);
-            scope.spawn(move || assert_eq!(reply_bytes(client, lines, slow_until), expected, "{lines}"));
+        for (number, client) in (0..CLIENTS).map(|number| (number, cluster.client(0))) {
+            let (slow_until, lines) =
+                (began + Duration::from_secs(1), lines.replace('#', &number.to_string()));
+            scope.spawn(move || assert_eq!(reply_bytes(client, &lines, slow_until), expected, "{lines}"));
         }
         meanwhile();
     });
@@ -172,8 +174,11 @@ fn deferred_writes_run_once_and_blocked_clients_keep_their_order() {
 fn values_from_kiwi_count_even_if_the_reply_is_small() {
     engine::on_each_kiwi(|engine| {
         let cluster = start(engine);
-        assert_eq!(cluster.client(0).ask("LPOS l other"), cluster.client(0).ask("GET missing"));
-        assert_bounded(&cluster, "LPOS l other", 0);
+        // Reads of the same list would share their fetches.
+        let mut client = cluster.client(0);
+        (0..CLIENTS).for_each(|number| assert_eq!(client.ask(&format!("COPY l l{number}")), ":1"));
+        cluster.settle();
+        assert_bounded_with(&cluster, "LPOS l# other", "$-1\r\n+OK\r\n".len(), || {});
     });
 }
 
