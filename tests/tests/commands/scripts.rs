@@ -390,7 +390,12 @@ const RUNAWAYS: &[&str] = &[
 #[ignore = "make test-all: timing"]
 fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
     engine::on_each(|engine| {
-        let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let mut cluster = Cluster::prepare(&[engine; 3], &ALL_ON_KIWI);
+        // Otherwise the peak includes what earlier scripts have freed, and depends on the speed of the machine.
+        for node in &mut cluster.nodes {
+            node.environment.push(("MIMALLOC_PURGE_DELAY".to_owned(), "10".to_owned()));
+        }
+        cluster.form();
         let leader = cluster.leader();
         let term = |node: usize| cluster.status(node).unwrap().term;
         let (before, follower) = (term(leader), (leader + 1) % 3);
@@ -416,6 +421,7 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
         for script in RUNAWAYS.iter().filter(|script| !engine.is_kiwi() || script.contains("redis.")) {
             for (eval, unit) in evals.into_iter().zip(empty_loop) {
                 let ratio = cost(eval, script) / unit;
+                println!("{ratio:.1} times an empty loop: {eval} {script}");
                 assert!(ratio < 15.0, "{eval} {script}: {ratio:.1} times an empty loop");
             }
         }
@@ -430,6 +436,7 @@ fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
         for node in 0..3 {
             assert_eq!(term(node), before, "there was an election");
             let most = memory(cluster.pid(node), "VmHWM").unwrap();
+            println!("node {node} has peaked at {} MiB", most >> 20);
             assert!(most < 1 << 30, "{most} bytes");
         }
     });
