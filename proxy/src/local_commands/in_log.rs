@@ -129,8 +129,8 @@ pub(crate) fn prefix(user: &SessionUser, checks: bool, author: Option<Attributio
     of_user.chain(author.into_iter().flat_map(Attribution::prefix)).collect()
 }
 
-/// Gives this node's limits to the read-only scripts of a transaction whose reply every node stores. Each node would
-/// otherwise run them under its own limits.
+/// Gives this node's limits to the read-only scripts of a transaction that writes, so that every node meters them and
+/// their replies alike.
 pub(crate) fn with_script_limits(
     shared: &Shared,
     caller: &Client,

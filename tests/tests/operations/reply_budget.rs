@@ -110,9 +110,12 @@ fn transactions_scripts_and_writes_get_large_replies_in_turn() {
         for lines in ["MULTI;GET k;EXEC", "EVAL_RO return(redis.call('GET','k')) 0", "GETEX k PERSIST"] {
             assert_bounded(&cluster, lines, VALUE);
         }
-        for lines in
-            ["MULTI;DEL none;GET k;EXEC", "EVAL return(redis.call('GET','k')) 0", "RAFT.DEBUG EXEC GET k"]
-        {
+        for lines in [
+            "MULTI;DEL none;GET k;EXEC",
+            "MULTI;DEL none;EVAL_RO return(redis.call('GET','k')) 0;EXEC",
+            "EVAL return(redis.call('GET','k')) 0",
+            "RAFT.DEBUG EXEC GET k",
+        ] {
             assert_bounded(&cluster, lines, VALUE);
         }
     });

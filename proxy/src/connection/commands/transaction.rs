@@ -147,7 +147,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         // A read-only transaction is safe to repeat, so it ignores `once`.
         let answered = if transaction.writes {
-            let answered = self.propose_watched(&mut transaction, &watched.keys, once).await;
+            let is_script =
+                |it: &Queued| matches!(it, Queued::Data(found) if scripting::is_reading_run(found.spec.name));
+            let answered = self
+                .propose_watched(&mut transaction, &watched.keys, once, queued.iter().any(is_script))
+                .await;
             self.caller.shared.stats.wrote(began.elapsed());
             answered
         } else {
@@ -263,8 +267,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         transaction: &mut Transaction,
         watched: &BTreeMap<DatabaseKey, u64>,
         once: &[Bytes],
+        has_reading_script: bool,
     ) -> Result<Option<Vec<Reply>>, Reply> {
-        if !once.is_empty() {
+        if has_reading_script {
             let limited = with_script_limits(&self.caller.shared, &self.caller.client, &transaction.data);
             transaction.data = limited.map_err(unreadable)?;
         }
