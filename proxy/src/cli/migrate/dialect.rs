@@ -1,8 +1,11 @@
-//! What a source can be asked. Hosted servers forbid commands, and Kvrocks and Pika lack some.
+//! What a source can be asked. Hosted servers forbid commands, and Kvrocks lacks some.
 
 use super::server::{Info, Server};
 use crate::cli::Failure;
 use crate::resp::client::Value;
+
+const NO_PIKA: &str =
+    "whose streams, HyperLogLogs and keys of several types cannot be copied whole; nothing was changed";
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Dialect {
@@ -20,7 +23,10 @@ pub(super) struct Dialect {
 impl Dialect {
     pub(super) fn probe(source: &mut Server) -> Result<Self, Failure> {
         let info = source.info(&["server"])?;
-        let is_redis = matches!(product(&info).0, "Redis" | "Valkey");
+        let is_redis = match product(&info).0 {
+            "Pika" => return Err(Failure::Failed(format!("{} is a Pika, {NO_PIKA}", source.address()))),
+            name => matches!(name, "Redis" | "Valkey"),
+        };
         let major = info.text("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok());
         let key = format!("raft-proxy-probe-{:x}", rand::random::<u64>());
         // A node of a Redis Cluster redirects only a command that it permits.
@@ -70,4 +76,21 @@ pub(super) fn product(info: &Info) -> (&'static str, &str) {
     let name =
         ["Kvrocks", "Pika", "Valkey"].into_iter().find(|name| !version(name).is_empty()).unwrap_or("Redis");
     (name, version(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::migrate::mock::{info, migration};
+
+    #[test]
+    fn a_pika_is_refused() {
+        let probe = |fields: &'static str| {
+            let source = move |command: &str| command.starts_with("INFO").then(|| info(fields));
+            Dialect::probe(&mut migration(source, |_| None).sources.servers[0])
+                .map_err(|error| error.to_string())
+        };
+        assert!(probe("pika_version:3.5.5").unwrap_err().contains("is a Pika"));
+        assert!(probe("kvrocks_version:2.14.0").is_ok());
+    }
 }

@@ -54,7 +54,9 @@ impl Fence {
             match self {
                 Self::Refuse => {
                     let lag = source.config(LAG)?.filter(|lag| lag != "0").unwrap_or_else(|| "10".to_owned());
-                    source.call(&["CONFIG", "SET", LAG, &lag, REPLICAS, UNREACHABLE])?
+                    // Before Redis 7, one command sets one parameter.
+                    source.call(&["CONFIG", "SET", LAG, &lag])?;
+                    source.call(&["CONFIG", "SET", REPLICAS, UNREACHABLE])?
                 }
                 Self::Pause => source.call(&["CLIENT", "PAUSE", DAY_MS, "WRITE"])?,
                 Self::None => continue,
@@ -79,5 +81,22 @@ impl Fence {
                 "The source still accepts writes, which do not reach the cluster. Shut it down.".to_owned()
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::migrate::mock::migration;
+
+    #[test]
+    fn each_parameter_is_set_by_a_command_of_its_own() {
+        let (record, commands) = std::sync::mpsc::channel();
+        let source = move |command: &str| record.send(command.to_owned()).ok().and(None);
+        Fence::Refuse.raise(&mut migration(source, |_| None).sources).unwrap();
+        assert_eq!(
+            Vec::from_iter(commands.try_iter().filter(|command| command.starts_with("CONFIG SET"))),
+            ["CONFIG SET min-replicas-max-lag 10", "CONFIG SET min-replicas-to-write 2147483647"]
+        );
     }
 }

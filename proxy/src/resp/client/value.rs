@@ -83,7 +83,10 @@ pub(crate) fn read_value(input: &mut impl BufRead, depth: usize) -> io::Result<V
     Ok(match kind {
         "+" => Value::Text(rest.to_owned().into()),
         "-" => Value::Error(rest.to_owned()),
-        ":" => Value::Integer(rest.parse().map_err(|_| not_resp())?),
+        // Kvrocks sends unsigned counters, which can wrap below zero.
+        ":" => Value::Integer(
+            rest.parse().or_else(|_| rest.parse().map(u64::cast_signed)).map_err(|_| not_resp())?,
+        ),
         "$" | "*" if rest == "-1" => Value::Null,
         "$" => {
             // Memory is reserved as the bytes arrive, not as they are announced.

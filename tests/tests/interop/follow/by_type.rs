@@ -66,14 +66,24 @@ fn a_kvrocks_is_copied_by_type() {
     let (mut source, mut node) = (Client::connect(port), solo.client());
     add_edge_cases(&mut source);
     source.check(&[(r#"JSON.SET json $ {"a":[1,2.5,"x"]}"#, "+OK"), ("PFADD sketch a", ":1")]);
+    // Acknowledging an entry twice leaves a count of 2^64 - 1 pending entries.
+    let twice =
+        "XADD acked 1 f v;XGROUP CREATE acked g 0;XREADGROUP GROUP g c STREAMS acked >;XACK acked g 1-0 1-0";
+    data::run(&mut source, &twice.split(';').map(str::to_owned).collect::<Vec<_>>());
     let run = |flags: &[&str], code| Migrate::start(port, &[solo.port], flags).finish(code, WAIT_TIMEOUT);
     assert_has(&run(&["--replace", "--check"], 1), &["is Kvrocks 2", "has the type hyperloglog"]);
-    assert_has(&run(&FINAL, 0), &["Skipped: key \"sketch\"", "Copied 525 keys", "none differs"]);
+    assert_has(&run(&FINAL, 0), &["Skipped: key \"sketch\"", "Copied 526 keys", "none differs"]);
     let reads = "LRANGE list 0 -1;SCARD set;ZRANGE zset 0 -1;HLEN hash;HGET hash 511;XRANGE stream - +;GET key511;GET empty;\
         GET long;PEXPIRETIME timed;TYPE none;XPENDING stream g;BITPOS bitmap 1;JSON.GET json";
     for read in reads.split(';') {
         assert_eq!(node.ask(read), source.ask(read), "{read}");
     }
     assert_eq!(node.call(&[b"HGET", b"\xff\r\n", b"\xfe"]).bytes(), Some(&b"\0"[..]));
-    node.check(&[("DBSIZE", ":525"), ("SELECT 1", "+OK"), ("DBSIZE", ":0")]);
+    node.check(&[
+        ("XPENDING acked g - + 9", "[]"),
+        ("XLEN acked", ":1"),
+        ("DBSIZE", ":526"),
+        ("SELECT 1", "+OK"),
+        ("DBSIZE", ":0"),
+    ]);
 }
