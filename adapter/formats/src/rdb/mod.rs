@@ -165,6 +165,11 @@ impl<R: Read> Commands<R> {
         self.aux.get(name.as_bytes()).map(Vec::as_slice)
     }
 
+    /// Whether Dragonfly has written the file.
+    pub fn is_of_dragonfly(&self) -> bool {
+        self.aux("df-ver").is_some()
+    }
+
     /// The number of keys so far.
     pub fn keys(&self) -> u64 {
         self.keys
@@ -286,7 +291,7 @@ impl<R: Read> Commands<R> {
             END => self.end()?,
             kind if !self.dialect.has_type(kind) && !self.is_extension(kind) => {
                 let (position, place) = (self.input.position - 1, self.place());
-                let hint = if self.aux("df-ver").is_some() { "; on Dragonfly, use SAVE RDB" } else { "" };
+                let hint = if self.is_of_dragonfly() { "; on Dragonfly, use SAVE RDB" } else { "" };
                 return Err(unsupported(format!(
                     "the RDB data has the unknown type or opcode {kind} at byte {position}, {place}: it is corrupt, or from \
                      an unsupported server{hint}"
@@ -315,7 +320,9 @@ impl<R: Read> Commands<R> {
     fn read_aux(&mut self) -> Outcome<()> {
         let (name, value) = (self.input.string()?.into_owned(), self.input.string()?.into_owned());
         // Before Redis 7, the replication stream that follows may call cached scripts by their hash.
-        if name == b"lua" {
+        if name == b"lua" && self.is_of_dragonfly() {
+            self.ignore("the cached scripts, which Dragonfly runs in another version of Lua".to_owned());
+        } else if name == b"lua" {
             self.output.push(vec![word("SCRIPT"), word("LOAD"), value.into()]);
         } else if name == b"keydb-subexpire-key" {
             self.expiring_member = Some(value.into());

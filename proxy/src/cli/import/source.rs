@@ -23,6 +23,8 @@ use super::selection::Selector;
 const BUFFER: usize = 256 << 10;
 /// The size of the random mark that `redis-cli --rdb -` leaves after the RDB data.
 const TRANSFER_MARK: u64 = 40;
+/// On a disk, Dragonfly pads a file to a multiple of this size, with whatever its buffer holds.
+const DRAGONFLY_BLOCK: u64 = 4096;
 const REPAIR: &str = "run `redis-check-aof --fix` on a copy to truncate it there";
 
 /// Where a command comes from.
@@ -157,8 +159,11 @@ impl Pass<'_, '_> {
             self.contents.rdb_keys += commands.keys();
             self.contents.ignored.extend(commands.ignored().iter().cloned());
             position = commands.position();
-            reader.by_ref().take(TRANSFER_MARK + 1).read_to_end(&mut next).map_err(failed)?;
-            if next.len() as u64 == TRANSFER_MARK && next.iter().all(u8::is_ascii_hexdigit) {
+            let padding =
+                commands.is_of_dragonfly().then(|| position.next_multiple_of(DRAGONFLY_BLOCK) - position);
+            reader.by_ref().take(DRAGONFLY_BLOCK).read_to_end(&mut next).map_err(failed)?;
+            let left = next.len() as u64;
+            if padding == Some(left) || left == TRANSFER_MARK && next.iter().all(u8::is_ascii_hexdigit) {
                 return Ok(());
             }
             if !matches!(next[..], [] | [b'*' | b'#', ..]) {

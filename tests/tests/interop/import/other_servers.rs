@@ -122,6 +122,24 @@ fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
     ]);
 }
 
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn the_padding_and_the_cached_scripts_of_dragonfly_are_skipped() {
+    let (node, key) = (empty_node(&[]), b"\0\x01k\x01v");
+    let padded = |records: &[&[u8]], length: usize| {
+        let mut bytes = file(9, records);
+        bytes.resize(length, b'?');
+        import_of(&bytes, &node)
+    };
+    let saved: &[&[u8]] = &[b"\xfa\x06df-ver\x02v1", b"\xfa\x03lua\x0breturn 7//2", key];
+    for (records, length) in [(saved, 4095), (saved, 4097), (saved, 8192), (&[&key[..]], 4096)] {
+        refusal(padded(records, length), "what follows is not an AOF");
+    }
+    let report = succeeded(padded(saved, 4096).arg("--json").output().unwrap());
+    assert!(report.contains("the cached scripts"), "{report}");
+    node.client().check(&[("GET k", "\"v\"")]);
+}
+
 proptest! {
     #[test]
     #[ignore = "make test-all: interoperability suite"]
