@@ -14,6 +14,7 @@ const SECRETS: &[&str] = &["pass", "auth", "secret", "access_key"];
 const ACL_KEYWORDS: &[&str] = &[
     "allchannels",
     "allcommands",
+    "alldbs",
     "allkeys",
     "clearselectors",
     "nocommands",
@@ -22,6 +23,7 @@ const ACL_KEYWORDS: &[&str] = &[
     "on",
     "reset",
     "resetchannels",
+    "resetdbs",
     "resetkeys",
     "resetpass",
     "sanitize-payload",
@@ -115,6 +117,7 @@ fn is_public_rule(rule: &[u8]) -> bool {
     let mut words = rule.split(|byte| byte.is_ascii_whitespace() || matches!(byte, b'(' | b')'));
     words.all(|word| {
         matches!(word, [] | [b'+' | b'-' | b'~' | b'%' | b'&', ..])
+            || word.strip_prefix(b"db=").is_some_and(|list| list.iter().all(|it| b"0123456789,".contains(it)))
             || ACL_KEYWORDS.iter().any(|keyword| arg::is(word, keyword))
     })
 }

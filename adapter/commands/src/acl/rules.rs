@@ -22,10 +22,11 @@ pub(super) enum RuleError {
     NoSuchPassword,
     NotAHash,
     FirstOfSubcommand,
+    Databases,
 }
 
 impl RuleError {
-    /// The error message that Redis uses.
+    /// The error message, in the words of Redis where it has one.
     fn text(self) -> &'static str {
         match self {
             Self::Syntax => "Syntax error",
@@ -43,6 +44,7 @@ impl RuleError {
                 "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
             }
             Self::FirstOfSubcommand => "Allowing first-arg of a subcommand is not supported",
+            Self::Databases => "Limiting a user to some databases is not supported",
         }
     }
 }

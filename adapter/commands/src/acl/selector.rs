@@ -104,6 +104,10 @@ impl Selector {
             _ if is("resetchannels") => (self.has_all_channels, self.channels) = (false, Vec::new()),
             _ if is("allcommands") || is("+@all") => self.begin_with(true),
             _ if is("nocommands") || is("-@all") => self.begin_with(false),
+            // Valkey 9.1 writes this for a user who may use every database, as all do here.
+            _ if is("alldbs") => {}
+            _ if is("resetdbs") => return Err(RuleError::Databases),
+            [b'd' | b'D', b'b' | b'B', b'=', ..] => return Err(RuleError::Databases),
             [b'~' | b'%', ..] => return self.add_keys(rule),
             [b'&', pattern @ ..] => {
                 if self.has_all_channels {

@@ -66,12 +66,19 @@ fn a_refused_rule_changes_nothing_and_says_why() {
         ("on +get|", "Syntax error"),
         ("on (~a", "Unmatched parenthesis in acl selector starting at '(~a'."),
         ("on (on)", "Syntax error"),
+        ("on db=0,1", "'db=0,1': Limiting a user to some databases"),
+        ("on (resetdbs)", "Limiting a user to some databases"),
     ] {
         let mut changed = User::new(b"ann");
         let refused = changed.set(&rules.split(' ').map(str::as_bytes).collect::<Vec<_>>()).unwrap_err();
         assert!(matches!(&refused, Stop::Error(text) if text.contains(why)), "{rules}: {refused:?}");
         assert_eq!(changed, User::new(b"ann"), "{rules}");
     }
+}
+
+#[test]
+fn access_to_all_databases_is_the_default() {
+    assert_eq!(user("on ~* alldbs +@all (~a alldbs +get)"), user("on ~* +@all (~a +get)"));
 }
 
 #[test]
