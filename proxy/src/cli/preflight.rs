@@ -28,6 +28,12 @@ impl Preflight {
     /// Reads files and writes none.
     pub(super) fn run(loaded: &Loaded) -> Result<Self, ConfigError> {
         let config = &loaded.config;
+        let is_set = |name| *loaded.origin(name) != conf::origin::Origin::Default;
+        if is_set("storage.address") && !is_set("storage.kind") {
+            // The node would serve an empty embedded storage in place of the Kiwi's data.
+            let remedy = "is set, but storage.kind is not; add kind = \"kiwi\" to use that Kiwi, or remove the address";
+            return Err(loaded.error("storage.address", remedy));
+        }
         let has_data = config.node.data_dir.join("identity").try_exists().unwrap_or(true);
         let is_new = !has_data || Pending::is_founding(&config.node.data_dir);
         let is_founder =
@@ -61,30 +67,19 @@ impl Preflight {
             found.users = users.into_values().collect();
         }
         crate::backup::archive::Archive::check(loaded)?;
-        found.warnings.extend(ineffective(loaded).into_iter().flatten().map(|warning| warning.to_string()));
+        found.warnings.extend(missing_destination(loaded).map(|warning| warning.to_string()));
         found.dangers.extend(conf::check::dangers(config, is_closed));
         Ok(found)
     }
 }
 
-/// Options that are set, but will not have their effect.
-fn ineffective(loaded: &Loaded) -> [Option<ConfigError>; 2] {
-    let is_set = |name| *loaded.origin(name) != conf::origin::Origin::Default;
-    let unused = "is not used, because storage.kind is not set; add kind = \"kiwi\" to use that Kiwi";
-    let missing = match loaded.config.backup.destination() {
-        Some(conf::backup::Destination::Directory(path)) if !path.is_dir() => Some(path.display()),
-        _ => None,
+/// A warning if the directory for backups does not exist.
+fn missing_destination(loaded: &Loaded) -> Option<ConfigError> {
+    let Some(conf::backup::Destination::Directory(path)) = loaded.config.backup.destination() else {
+        return None;
     };
-    [
-        (is_set("storage.address") && !is_set("storage.kind"))
-            .then(|| loaded.error("storage.address", unused)),
-        missing.map(|path| {
-            loaded.error(
-                "backup.destination",
-                format!("{path} is not a directory, so backups will fail; create it"),
-            )
-        }),
-    ]
+    let warning = format!("{} is not a directory, so backups will fail; create it", path.display());
+    (!path.is_dir()).then(|| loaded.error("backup.destination", warning))
 }
 
 /// Whether the cluster of this configuration is running already.

@@ -278,7 +278,6 @@ fn check_warns_of_options_without_effect_and_short_help_is_short() {
     };
     for (options, says) in [
         ("", "no configuration file"),
-        ("--node-data-dir data --storage-address 127.0.0.1:7379", "storage.kind is not set"),
         ("--node-data-dir data --backup-destination /missing/backups", "is not a directory"),
     ] {
         let said = run(&format!("check {options}"));

@@ -32,6 +32,16 @@ fn mistakes_in_secrets_stop_a_new_cluster_and_only_warn_an_existing_one() {
 }
 
 #[test]
+fn the_address_of_a_storage_needs_its_kind() {
+    let (dir, text) = (tempfile::tempdir().unwrap(), "[storage]\naddress = \"127.0.0.1:1\"\n");
+    for verb in ["check", "serve"] {
+        assert_says(run(verb, dir.path(), text), 64, "storage.address: is set, but storage.kind is not");
+    }
+    assert!(!dir.path().join("data").exists());
+    assert_says(run("check", dir.path(), format!("{text}kind = \"embedded\"")), 0, "the storage is embedded");
+}
+
+#[test]
 fn a_node_with_a_sample_secret_may_join_a_cluster_but_not_found_one() {
     let mut cluster = Cluster::prepare(&[], &[("cluster.secret", SAMPLE)]);
     let index = cluster.add(Embedded);
