@@ -63,12 +63,17 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies only the first `commands` of the next entry, counted as [`EntryCommands`] does. Nothing may follow.
+    /// Applies only the first `commands` of the next entry, counted as [`EntryCommands`] does, but no part of a transaction.
+    /// Nothing may follow.
     pub async fn apply_part(&mut self, entry: Entry, commands: u32) -> Result<(), ReplayError> {
         let prepared = self.prepare(vec![entry])?;
         let Some(Prepared { mut run, admissions, .. }) = prepared else { return Ok(()) };
         for (batch, admission) in run.batches.iter_mut().zip(&admissions) {
-            let kept = batch.retain(std::iter::repeat_n(true, admission.applied_among_first(commands)))?;
+            let (count, mut reader) = (admission.applied_among_first(commands), batch.commands());
+            // This stops at the first command that is left out.
+            let is_cut = (0..=count).try_fold(true, |_, _| reader.next_into(&mut Vec::new()))?;
+            let begun = reader.earlier_in_transaction().filter(|_| is_cut).unwrap_or(0);
+            let kept = batch.retain(std::iter::repeat_n(true, count - begun as usize))?;
             *batch = kept.at_revision(batch.revision()).at_version(batch.version()).silent();
         }
         self.adapter.apply(run).await?;

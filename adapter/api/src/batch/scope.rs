@@ -101,6 +101,11 @@ impl<'a> Commands<'a> {
         self.current.scope.is_some() && self.current.read > 1
     }
 
+    /// If the last command read is in a transaction, the number of that transaction's commands before it.
+    pub fn earlier_in_transaction(&self) -> Option<u32> {
+        self.scope().filter(|scope| scope.is_transaction).map(|_| self.current.read - 1)
+    }
+
     /// Copies the commands with their scopes. `edit` may change a command's arguments, and returns whether to keep it.
     pub fn rewrite(
         mut self,

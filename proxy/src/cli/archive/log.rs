@@ -53,10 +53,14 @@ fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8], voids: &[Void])
             let shown: Vec<&[u8]> = args.iter().copied().map(without_password_hash).collect();
             let note =
                 if voids.iter().any(|void| void.covers(index, batch, number)) { " (voided)" } else { "" };
+            let begin = commands
+                .earlier_in_transaction()
+                .map(|earlier| format!(" (transaction {index}:{})", number - earlier));
             println!(
-                "{index}:{number} {} db{database} {}{note}",
+                "{index}:{number} {} db{database} {}{}{note}",
                 utc::rfc3339(time_ms),
-                redacted::line(&shown)
+                redacted::line(&shown),
+                begin.unwrap_or_default()
             );
         }
     }

@@ -9,6 +9,26 @@ use tests::history::Writers;
 use super::super::{check_filled, fill, restore_all};
 use super::{Archive, alone, assert_restores, files, info, wait_for_backup, wait_until_archived};
 
+#[test]
+fn an_export_never_stops_inside_a_transaction() {
+    let archive = Archive::new();
+    let cluster = Cluster::start_with(&[Engine::Embedded], &archive.settings(&[]));
+    let mut connection = cluster.connect(0);
+    wait_for_backup(&mut connection);
+    cluster.run(0, "MSET from 10 to 0");
+    let before = wait_until_archived(&cluster, 0);
+    redis::pipe().atomic().decr("from", 3).incr("to", 3).set("done", 1).exec(&mut connection).unwrap();
+    wait_until_archived(&cluster, 0);
+    drop(cluster);
+
+    let listed = String::from_utf8(archive.run("archive log --grep done").stdout).unwrap();
+    assert!(listed.ends_with(&format!(" (transaction {})\n", find(&archive, "decr").0)), "{listed}");
+    for command in ["decr", "incr", "done"] {
+        let (_, report) = archive.export(&format!("--before {}", find(&archive, command).0));
+        assert_eq!(report["digest"], before.1, "{command}");
+    }
+}
+
 /// The position and the time of the first archived command that contains a text.
 fn find(archive: &Archive, text: &str) -> (String, String) {
     let output = archive.run(&format!("archive log --grep {text}"));
