@@ -20,6 +20,7 @@ pub(super) const NO_LEADER: Kind = Kind("no-leader", CRITICAL, "docs/troubleshoo
 pub(super) const OUT_OF_MEMORY: Kind = Kind("out-of-memory", CRITICAL, "docs/eviction.md");
 pub(super) const DISKS_FULL: Kind = Kind("disks-full", CRITICAL, "docs/full-disk.md#free-space");
 pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/from-redis.md");
+pub(super) const SOURCE_DOWN: Kind = Kind("source-down", WARNING, "docs/from-redis.md#replicaof");
 pub(super) const LOADING: Kind = Kind("loading", WARNING, "docs/kiwi-migration.md");
 pub(super) const NOT_REPLICATED: Kind = Kind("not-replicated", WARNING, "docs/kiwi-migration.md");
 pub(super) const DETACHED: Kind =
@@ -36,7 +37,7 @@ pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/
 pub(super) const NOT_FINALIZED: Kind = Kind("not-finalized", INFO, "docs/upgrading.md#rolling-upgrade");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 19] = [
+pub(super) const ALL: [Kind; 20] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -44,6 +45,7 @@ pub(super) const ALL: [Kind; 19] = [
     PARKED,
     OUT_OF_MEMORY,
     DISKS_FULL,
+    SOURCE_DOWN,
     READ_ONLY,
     LOADING,
     NOT_REPLICATED,

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::command::follow;
+use adapter::command::follow::{self, Link};
 use raft::Room;
 use raft::health::MemberState;
 use raft::status::{MemberStatus, Role};
@@ -96,13 +96,11 @@ pub(crate) async fn publish(shared: &Arc<Shared>) {
 }
 
 /// What keeps healthy members from accepting writes or making backups.
-async fn of_service(shared: &Shared) -> [Option<Condition>; 7] {
+async fn of_service(shared: &Shared) -> [Option<Condition>; 8] {
     let (handle, backups) = (&shared.handle, shared.backups.report());
-    let source = follow::read(handle.adapter())
-        .await
-        .ok()
-        .flatten()
-        .and_then(|state| state.sources.into_iter().next());
+    let sources =
+        follow::read(handle.adapter()).await.ok().flatten().map(|state| state.sources).unwrap_or_default();
+    let source = sources.first();
     let failure = |kind: kind::Kind, what, error: &str| {
         (!error.is_empty()).then(|| kind.with(format!("{what}: {error}")))
     };
@@ -116,6 +114,12 @@ async fn of_service(shared: &Shared) -> [Option<Condition>; 7] {
             .then(|| kind::DISKS_FULL.with("disks are full, so writes that add data are refused")),
         source.map(|source| {
             kind::READ_ONLY.with(format!("the cluster follows {}, so writes are refused", source.address()))
+        }),
+        sources.iter().find_map(|source| match &source.link {
+            Link::Down(reason) => {
+                Some(kind::SOURCE_DOWN.with(format!("the link to {} is down: {reason}", source.address())))
+            }
+            _ => source.stoppage().map(|text| kind::SOURCE_DOWN.with(text)),
         }),
         of_adoption(shared).await,
         failure(kind::BACKUP_FAILING, "scheduled backups are failing", &backups.error()),

@@ -242,7 +242,10 @@ mod tests {
             shard: None,
             batch: Steps::default(),
         };
-        decoder.run(reader, &PsyncReply { is_full: false, replication_id: String::new(), offset: 0 });
+        decoder.run(
+            reader,
+            &PsyncReply { is_full: false, replication_id: String::new(), cluster_id: None, offset: 0 },
+        );
         let (mut counts, mut end) = (Vec::new(), 0);
         while let Ok(Decoded::Steps(steps)) = received.try_recv() {
             counts.push(steps.count());

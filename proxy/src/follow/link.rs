@@ -1,9 +1,10 @@
 //! The leader's replication link to one source. It connects, proposes the received commands, and records failures.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -33,6 +34,9 @@ const RETRY: Duration = Duration::from_millis(50);
 /// The maximum length of a stored failure reason, in characters.
 const REASON_CHARS: usize = 500;
 
+/// For the address of each source that has answered, the id of its cluster or its replication id. All links share it.
+pub(super) type Origins = Mutex<HashMap<String, String>>;
+
 /// Why a connection has ended.
 enum Ended {
     /// The replicated state was changed outside this session.
@@ -48,7 +52,7 @@ impl From<io::Error> for Ended {
 }
 
 /// Follows the source at an index. Never returns.
-pub(super) async fn run(shared: Arc<Shared>, index: usize) {
+pub(super) async fn run(shared: Arc<Shared>, origins: Arc<Origins>, index: usize) {
     let (mut logged, mut backoff, mut not_before) = (None, Duration::ZERO, Instant::now());
     loop {
         let is_current = shared.handle.read_barrier(Consistency::Linearizable, 0).await.is_ok();
@@ -67,7 +71,9 @@ pub(super) async fn run(shared: Arc<Shared>, index: usize) {
                     } else {
                         Duration::ZERO
                     };
-                    Session { shared: &shared, index, source: source.clone() }.run(state).await;
+                    Session { shared: &shared, origins: &origins, index, source: source.clone() }
+                        .run(state)
+                        .await;
                     not_before = Instant::now() + backoff;
                 }
             }
@@ -80,6 +86,7 @@ pub(super) async fn run(shared: Arc<Shared>, index: usize) {
 /// One connection to a source.
 struct Session<'a> {
     shared: &'a Shared,
+    origins: &'a Origins,
     index: usize,
     /// The replicated state at the start, with the token and the link as this session has changed them.
     source: Source,
@@ -118,6 +125,7 @@ impl Session<'_> {
             self.change(Change::Link(Link::Connecting)).await?;
         }
         let (connection, agreement) = self.connect(&state.setup).await?;
+        self.claim(agreement.cluster_id.as_ref().unwrap_or(&agreement.replication_id), state)?;
         let (is_full, offset, id) = (agreement.is_full, agreement.offset, agreement.replication_id.clone());
         let committed = Arc::new(AtomicU64::new(if is_full { 0 } else { offset }));
         let pieces = self.start_threads(connection, agreement, &committed, state)?;
@@ -129,6 +137,20 @@ impl Session<'_> {
             false => tracing::info!(source, offset, "the source's stream is resumed"),
         }
         self.pipe(pieces, &committed, is_full).await
+    }
+
+    /// Stops if another source has the same data, whose writes would be applied twice.
+    fn claim(&self, origin: &str, state: &State) -> Result<(), Ended> {
+        let (mut origins, own) =
+            (self.origins.lock().unwrap_or_else(PoisonError::into_inner), self.source.address());
+        let mut others = state.sources.iter().map(Source::address).filter(|address| *address != own);
+        if let Some(other) = others.find(|address| origins.get(address).is_some_and(|its| its == origin)) {
+            let reason =
+                format!("it has the same data as {other}; name only one node of each replication group");
+            return Err(Ended::Failed(Link::Stopped(reason)));
+        }
+        origins.insert(own, origin.to_owned());
+        Ok(())
     }
 
     async fn connect(&self, setup: &Setup) -> Result<(Connection, PsyncReply), Ended> {

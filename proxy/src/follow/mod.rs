@@ -47,8 +47,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             false => 0,
         };
         if links.len() != wanted {
+            let origins = Arc::default();
             // Dropping the old set aborts its tasks.
-            links = (0..wanted).map(|index| link::run(Arc::clone(&shared), index)).collect();
+            links = (0..wanted)
+                .map(|index| link::run(Arc::clone(&shared), Arc::clone(&origins), index))
+                .collect();
         }
         tokio::select! {
             _ = leaders.changed() => {}

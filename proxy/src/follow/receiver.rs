@@ -27,6 +27,8 @@ pub(super) struct PsyncReply {
     /// Whether a snapshot comes first.
     pub(super) is_full: bool,
     pub(super) replication_id: String,
+    /// Set by a raft-proxy, which has a new replication id for each stream.
+    pub(super) cluster_id: Option<String>,
     /// The offset after which the stream begins.
     pub(super) offset: u64,
 }
@@ -59,8 +61,11 @@ pub(super) fn handshake(
     if let Value::Error(error) = reply {
         return Err(io::Error::other(format!("PSYNC failed: {error}")));
     }
-    let agreement = agreement(&reply.text(), source);
-    Ok((connection, agreement.ok_or_else(|| io::Error::other("unexpected reply to PSYNC"))?))
+    let agreement =
+        agreement(&reply.text(), source).ok_or_else(|| io::Error::other("unexpected reply to PSYNC"))?;
+    let cluster_id =
+        info.lines().find_map(|line| line.strip_prefix("raft_cluster_id:")).filter(|id| !id.is_empty());
+    Ok((connection, PsyncReply { cluster_id: cluster_id.map(str::to_owned), ..agreement }))
 }
 
 fn agreement(reply: &str, source: &Source) -> Option<PsyncReply> {
@@ -72,7 +77,12 @@ fn agreement(reply: &str, source: &Source) -> Option<PsyncReply> {
     };
     let is_id = id.len() == REPLICATION_ID_BYTES && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
     // The replicated state holds the offset as a double.
-    (is_id && offset < 1 << 52).then(|| PsyncReply { is_full, replication_id: id.to_owned(), offset })
+    (is_id && offset < 1 << 52).then(|| PsyncReply {
+        is_full,
+        replication_id: id.to_owned(),
+        cluster_id: None,
+        offset,
+    })
 }
 
 /// Copies the socket to the spool until it fails or the link drops `committed`, the offset to acknowledge.

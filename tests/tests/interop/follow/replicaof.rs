@@ -322,3 +322,43 @@ fn has_text(path: &Path, text: &str) -> bool {
         Err(_) => std::fs::read(path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text)),
     }
 }
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn nodes_with_the_same_data_are_not_followed_together() {
+    let (source, solo) = (Cluster::start(&[Embedded; 3]), Solo::start(&[]));
+    let (mut node, ports) = (solo.client(), source.ports());
+    let all = ports.iter().map(|port| format!("127.0.0.1 {port}")).collect::<Vec<_>>().join(" ");
+    node.check(&[(&format!("RAFT.FOLLOW SOURCES {all}"), "+OK")]);
+    wait_for("two links to stop", || {
+        node.ask("INFO replication").matches("it has the same data as").count() == 2
+    });
+    assert_has(&node.ask("RAFT.STATUS CONDITIONS"), &["source-down"]);
+    assert_has(&node.ask("DBSIZE"), &["-LOADING"]);
+
+    node.check(&[(&format!("RAFT.FOLLOW SOURCES 127.0.0.1 {}", ports[0]), "+OK")]);
+    await_state(&mut node, "streaming");
+    source.run(0, "INCR n");
+    wait_for("the write", || node.ask("GET n") == "\"1\"");
+    assert!(!node.ask("RAFT.STATUS CONDITIONS").contains("source-down"));
+    drop(source);
+    await_state(&mut node, "down");
+    assert_has(&node.ask("RAFT.STATUS CONDITIONS"), &["source-down", "is down: "]);
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn a_primary_and_its_replica_are_not_followed_together() {
+    let (primary, solo) =
+        (Stock::start(Flavor::Redis8, &["--repl-diskless-sync-delay", "0"]), Solo::start(&[]));
+    let replica = Stock::start(Flavor::Redis8, &["--repl-diskless-sync-delay", "0"]);
+    let (mut node, mut second) = (solo.client(), replica.client());
+    second.check(&[(&format!("REPLICAOF 127.0.0.1 {}", primary.port), "+OK")]);
+    wait_for("the replica", || info(&mut second, "master_link_status") == "up");
+    node.check(&[(
+        &format!("RAFT.FOLLOW SOURCES 127.0.0.1 {} 127.0.0.1 {}", primary.port, replica.port),
+        "+OK",
+    )]);
+    wait_for("a link to stop", || node.ask("INFO replication").contains("it has the same data as"));
+    assert_has(&node.ask("DBSIZE"), &["-LOADING"]);
+}
