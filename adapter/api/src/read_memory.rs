@@ -76,7 +76,8 @@ impl Reservation {
 
     /// Runs a read. Returns its result, and the reservation that covers it.
     pub async fn run<T>(self, read: impl Future<Output = T>) -> Result<(T, Self), Refused> {
-        let running = Running { reservation: self, kept: 0, held: 0, fetched: 0, refused: None };
+        let began_with = self.bytes.max(self.allowance);
+        let running = Running { reservation: self, began_with, kept: 0, held: 0, fetched: 0, refused: None };
         let mut scope = pin!(RUNNING.scope(RefCell::new(running), read));
         let result = scope.as_mut().await;
         match scope.take_value().map(RefCell::into_inner) {
@@ -88,6 +89,8 @@ impl Reservation {
 
 struct Running {
     reservation: Reservation,
+    /// The bytes that were covered when this run began.
+    began_with: usize,
     /// The replies of the transaction's earlier commands.
     kept: u64,
     /// The peak of the current command.
@@ -113,8 +116,9 @@ impl Running {
             if pool.grow(*bytes, stepped) {
                 *bytes = stepped;
             } else {
-                // Doubling keeps the work of all abandoned runs linear.
-                self.refused = Some(Refused(2 * needed));
+                // Doubling keeps the work of all abandoned runs linear. The first asks for no more than it needs,
+                // because its wait may evict clients.
+                self.refused = Some(Refused(stepped.max(self.began_with.saturating_mul(2))));
             }
         }
         self.refused.is_none()
@@ -196,8 +200,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_read_reserves_beyond_its_allowance_until_the_pool_refuses() {
-        for (bytes, expected) in [(100, Ok(0)), (101, Ok(113)), (800, Ok(900)), (801, Err(Refused(1602)))] {
+        for (bytes, expected) in [(100, Ok(0)), (101, Ok(113)), (800, Ok(900)), (801, Err(Refused(901)))] {
             assert_eq!(reserved(|| fetch(bytes)).await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn each_further_run_at_least_doubles_the_reservation() {
+        for (bytes, expected) in [(1001, 2000), (1778, 2000), (1779, 2001)] {
+            let reservation = Reservation::new(Arc::new(Small(1000.into())), ALLOWANCE, 1000);
+            assert_eq!(reservation.run(async { fetch(bytes) }).await.err(), Some(Refused(expected)));
         }
     }
 
@@ -214,7 +226,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_parts_of_a_read_add_up_and_a_refusal_lasts() {
-        for (last, expected) in [(100, Ok(900)), (101, Err(Refused(1604)))] {
+        for (last, expected) in [(100, Ok(900)), (101, Err(Refused(902)))] {
             let read = || {
                 begin_command(100).and(hold(100)).and(fetch(200))?;
                 let _ = prepare(last);
