@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use adapter::batch::Scope;
 use adapter::command::{attribution, resolve};
 use adapter::keyspace::Kind;
 use adapter::{CommandBuffer, DatabaseKey};
@@ -18,7 +19,7 @@ use super::Blocked;
 use super::message::Turn;
 use super::put_back::Pop;
 use super::queue::Offer;
-use super::turns::{pops_of, push_call, scope};
+use super::turns::{pops_of, push_call};
 use super::waiters::Waiter;
 
 /// The maximum number of pops appended to one write. Further clients are served after it.
@@ -119,7 +120,10 @@ impl Blocked {
                         // If the reply is large, the pop is deferred, and the client gets a turn of its own.
                         let (mut pop, account) = (CommandBuffer::default(), &waiter.account);
                         push_call(&mut pop, &waiter, &key);
-                        commands.append(&pop.in_scope(scope(account, account.free_reply_limit())));
+                        let scope = Scope::new(account.shared.known_command_limits());
+                        commands.append(
+                            &pop.in_scope(Scope { reply_limit: account.free_reply_limit(), ..scope }),
+                        );
                         let call = waiter.wait.call();
                         let call: Vec<&[u8]> = call.iter().map(|arg| &arg[..]).collect();
                         gifts.extend(PushedElements::of(key.database, &call));
@@ -171,10 +175,21 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn an_attached_pop_has_the_limits_of_any_write() {
+        let (node, _clients) = blocked_clients(1).await;
+        let (limits, mut batch) = (node.shared.command_limits().await, CommandBuffer::default());
+        batch.push(&[b"RPUSH", b"k", b"e"]);
+        assert!(!node.shared.blocked.attach_pops(&mut batch).is_empty());
+        let mut commands = batch.commands();
+        while commands.next_into(&mut Vec::new()).unwrap() {}
+        assert!(limits.disk < u64::MAX && commands.limits() == limits);
+    }
+
+    #[tokio::test]
     async fn pops_are_attached_only_to_small_writes() {
         let mut empty = CommandBuffer::default();
         empty.push(&[b"RPUSH", b"k", b""]);
-        let empty = empty.in_scope(adapter::batch::Scope::new(adapter::usage::Usage::default()));
+        let empty = empty.in_scope(Scope::new(adapter::usage::Usage::default()));
         for n in MAX_SCANNED_BYTES - 1..=MAX_SCANNED_BYTES + 1 {
             let (mut node, clients) = blocked_clients(1).await;
             assert_eq!(node.run(&format!("RPUSH k {}", "e".repeat(n - empty.bytes().len()))).await, ":1\r\n");

@@ -6,7 +6,6 @@ use adapter::batch::Scope;
 use adapter::command::{Deferral, acl};
 use adapter::keyspace::Kind;
 use adapter::read_memory::Reservation;
-use adapter::usage::Usage;
 use adapter::{CommandBuffer, DatabaseKey, Reply};
 use raft::ProposeError;
 
@@ -30,6 +29,8 @@ impl Blocked {
         let mut needed = None;
         while let Some(account) = taking.first().map(|(_, waiter)| Arc::clone(&waiter.account)) {
             let memory = reserve_replies(&account, needed, taking.len()).await;
+            let scope =
+                Scope { reply_limit: memory.limit, ..Scope::new(account.shared.command_limits().await) };
             for (place, waiter) in taking.extract_if(.., |(_, waiter)| waiter.has_left()) {
                 waiter.miss();
                 turns[place] = Turn::Gone;
@@ -40,11 +41,10 @@ impl Blocked {
             let mut commands = CommandBuffer::default();
             taking.iter().for_each(|(_, waiter)| push_call(&mut commands, waiter, key));
             let pops = || pops_of(0, taking.iter().map(|(_, waiter)| waiter)).collect();
-            let (index, replies) =
-                match self.propose_pops(commands.in_scope(scope(&account, memory.limit)), pops).await {
-                    Ok(committed) => (Ok(committed.index), committed.replies),
-                    Err(error) => (Err(error), Vec::new()),
-                };
+            let (index, replies) = match self.propose_pops(commands.in_scope(scope), pops).await {
+                Ok(committed) => (Ok(committed.index), committed.replies),
+                Err(error) => (Err(error), Vec::new()),
+            };
             // Each client has two replies.
             let deferral = Deferral::of(&replies).map(|it| Deferral { answered: it.answered / 2, ..it });
             let deferred = taking.split_off(deferral.map_or(taking.len(), |deferral| deferral.answered));
@@ -122,12 +122,6 @@ async fn reserve_replies(account: &Arc<Account>, needed: Option<u64>, pops: usiz
         return guess;
     };
     ReplyMemory { limit: Some(limit), reservation: Some(account.reserve(reserved_for(limit)).await) }
-}
-
-/// The limits of pops. They need none for the disk, because they only remove or move elements.
-pub(super) fn scope(account: &Account, reply_limit: Option<u64>) -> Scope {
-    let limits = &account.shared.config.load().limits;
-    Scope { reply_limit, ..Scope::new(Usage::new(limits.command_memory, limits.command_work, u64::MAX)) }
 }
 
 /// Appends `TYPE` and the client's pop. If the key has changed type, the client stays blocked instead of failing.

@@ -31,9 +31,14 @@ impl Shared {
             }
             known.headroom.store(headroom, Relaxed);
         }
-        let config = self.config.load();
+        self.known_command_limits()
+    }
+
+    /// The limits as of the last call of [`Self::command_limits`].
+    pub(crate) fn known_command_limits(&self) -> Usage {
+        let (config, known) = (self.config.load(), &self.large_writes);
         // The other half covers the age of the measurement, and the source of a copy on Kiwi.
-        let ceiling = known.total.load(Relaxed).saturating_add(headroom / 2);
+        let ceiling = known.total.load(Relaxed).saturating_add(known.headroom.load(Relaxed) / 2);
         Usage::new(config.limits.command_memory, config.limits.command_work, ceiling)
     }
 }
