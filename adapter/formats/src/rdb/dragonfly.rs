@@ -39,7 +39,11 @@ impl<R: Read> Commands<R> {
                 self.add_document(document)
             }
             TIMED_HASH | TIMED_SET => {
-                self.state = State::Timed { is_hash: kind == TIMED_HASH, left: self.input.count()? };
+                self.state = State::Timed {
+                    is_hash: kind == TIMED_HASH,
+                    left: self.input.count()?,
+                    is_supported: true,
+                };
                 Ok(())
             }
             BLOOM => {
@@ -52,8 +56,8 @@ impl<R: Read> Commands<R> {
         }
     }
 
-    /// `name | value, in a hash | expiry time as text, or -1`
-    pub(super) fn read_timed_member(&mut self, is_hash: bool) -> Outcome<()> {
+    /// `name | value, in a hash | expiry time as text, or -1`. Returns whether the member can be kept as it is.
+    pub(super) fn read_timed_member(&mut self, is_hash: bool) -> Outcome<bool> {
         let name = self.input.string()?;
         let value = is_hash.then(|| self.input.string()).transpose()?;
         let deadline = match parse_i64(&self.input.string()?).ok_or(BAD_FORMAT)? {
@@ -63,14 +67,10 @@ impl<R: Read> Commands<R> {
         let item = match (&value, deadline) {
             (Some(value), Some(deadline)) => Item::TimedField(&name, value, deadline),
             (Some(value), None) => Item::Field(&name, value),
-            (None, Some(deadline)) if deadline <= unix_ms() => return Ok(()),
-            (None, Some(_)) => {
-                self.ignore_member_expiry();
-                Item::Member(&name)
-            }
+            (None, Some(deadline)) => return Ok(deadline <= unix_ms()),
             (None, None) => Item::Member(&name),
         };
-        self.output.add_item(item)
+        self.output.add_item(item).map(|()| true)
     }
 
     /// `flags u32 | [Memcached's flags u32]`

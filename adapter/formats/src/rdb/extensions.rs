@@ -17,6 +17,9 @@ use super::{Commands, Failure, State, dragonfly};
 
 /// KeyDB's scheduled script.
 const CRON: u8 = 64;
+/// In place of the command that adds to a key, after that key was left out.
+const SKIPPED: &str = "skipped";
+pub(super) const EXPIRING_MEMBERS: &str = "is a set or sorted set with members that expire";
 
 /// A key that was left out, because its type is not supported.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,10 +77,10 @@ impl<R: Read> Commands<R> {
         }
     }
 
-    /// Removes the sub-filters that came before the limit was reached.
-    pub(super) fn skip_large_filter(&mut self) -> Result<(), Failure> {
+    /// Skips a key that is read to its end, and removes what has been written of it.
+    pub(super) fn retract(&mut self, reason: &str) -> Result<(), Failure> {
         self.output.push_on_key("DEL", []);
-        self.skip("is a Bloom filter of more than 512 MiB".to_owned(), |_| Ok(()))
+        self.skip(reason.to_owned(), |_| Ok(()))
     }
 
     pub(super) fn add_document(&mut self, document: Outcome<Bytes>) -> Result<(), Failure> {
@@ -114,13 +117,13 @@ impl<R: Read> Commands<R> {
         let Some(skipped) = &mut self.skipped else { return Err(self.unsupported_key(&reason)) };
         skipped.push(SkippedKey { database: self.output.database, key: self.output.key.clone(), reason });
         rest(&mut self.input)?;
-        self.deadline = None;
+        (self.deadline, self.output.adds_by) = (None, SKIPPED);
         self.end_value();
         Ok(())
     }
 
     /// Applies the time that KeyDB's `EXPIREMEMBER` has set in the previous key. Only hash fields expire here.
-    pub(super) fn expire_member(&mut self, time: &[u8]) -> Outcome<()> {
+    pub(super) fn expire_member(&mut self, time: &[u8]) -> Result<(), Failure> {
         let (member, time) = self.expiring_member.take().zip(parse_i64(time)).ok_or(BAD_FORMAT)?;
         let time = time.max(1).unsigned_abs().min(MAX_FIELD_DEADLINE);
         match self.output.adds_by {
@@ -129,13 +132,10 @@ impl<R: Read> Commands<R> {
             }
             "SADD" if time <= unix_ms() => self.output.push_on_key("SREM", [member]),
             "ZADD" if time <= unix_ms() => self.output.push_on_key("ZREM", [member]),
-            _ => self.ignore_member_expiry(),
+            SKIPPED => {}
+            _ => self.retract(EXPIRING_MEMBERS)?,
         }
         Ok(())
-    }
-
-    pub(super) fn ignore_member_expiry(&mut self) {
-        self.ignore(format!("the expiry times of members of {}, which will not expire", self.current_key()));
     }
 }
 

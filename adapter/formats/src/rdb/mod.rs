@@ -74,6 +74,8 @@ enum State {
     Timed {
         is_hash: bool,
         left: u64,
+        /// No member of a set has an expiry time in the future so far.
+        is_supported: bool,
     },
     Ended,
 }
@@ -209,13 +211,19 @@ impl<R: Read> Commands<R> {
                 decoder.step(input)?.map(|element| output.add_vector(&decoder.layout, &element)).is_some()
             }
             State::Bloom(decoder) => match decoder.step(input, &mut |part| output.add_bloom_part(part))? {
-                false if decoder.is_too_large() => return self.skip_large_filter(),
+                false if decoder.is_too_large() => {
+                    return self.retract("is a Bloom filter of more than 512 MiB");
+                }
                 has_more => has_more,
             },
+            State::Timed { left: 0, is_supported: false, .. } => {
+                return self.retract(extensions::EXPIRING_MEMBERS);
+            }
             State::Timed { left: 0, .. } => false,
-            &mut State::Timed { is_hash, ref mut left } => {
-                *left -= 1;
-                self.read_timed_member(is_hash).map(|()| true)?
+            &mut State::Timed { is_hash, left, is_supported } => {
+                let is_supported = self.read_timed_member(is_hash)? && is_supported;
+                self.state = State::Timed { is_hash, left: left - 1, is_supported };
+                true
             }
             State::Ended => return Ok(()),
         };
@@ -317,7 +325,7 @@ impl<R: Read> Commands<R> {
         }
     }
 
-    fn read_aux(&mut self) -> Outcome<()> {
+    fn read_aux(&mut self) -> Result<(), Failure> {
         let (name, value) = (self.input.string()?.into_owned(), self.input.string()?.into_owned());
         // Before Redis 7, the replication stream that follows may call cached scripts by their hash.
         if name == b"lua" && self.is_of_dragonfly() {

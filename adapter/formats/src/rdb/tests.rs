@@ -133,14 +133,19 @@ fn the_types_of_dragonfly_are_loaded_or_skipped() {
             r#"JSON.SET j $ {"a":1}"#,
             "HSET h f v g w",
             "HPEXPIREAT h 1675209605000 FIELDS 1 g",
-            "SADD s a c",
+            "SADD s a",
+            "DEL s",
             "SET k v"
         ]
     );
-    assert!(commands.take_skipped().iter().map(|skipped| &skipped.key).eq(["1", "2", "3", "4", "5"].iter()));
-    assert_eq!(commands.ignored().len(), 2);
+    assert!(
+        commands.take_skipped().iter().map(|skipped| &skipped.key).eq(["s", "1", "2", "3", "4", "5"].iter())
+    );
+    assert_eq!(commands.ignored().len(), 1);
     let error = |file: &[u8]| Commands::new(file).find_map(Result::err).unwrap().to_string();
-    assert!(error(&saved).contains("is a Bloom filter of Dragonfly"));
+    assert!(
+        error(&saved).contains("key \"s\" of database 0 is a set or sorted set with members that expire")
+    );
     assert!(error(&file(records[1])).contains("unknown type or opcode 31"));
     assert!(
         (0..saved.len()).all(|len| Commands::new(&saved[..len]).skipping_unsupported().any(|it| it.is_err()))

@@ -87,7 +87,7 @@ fn a_newer_version_is_tried_on_request() {
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
-fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
+fn the_member_expiry_times_of_keydb_are_kept_or_refused() {
     let expiry = |member: &str, time: u64| {
         [
             b"\xfa\x13keydb-subexpire-key\x01",
@@ -105,6 +105,10 @@ fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
             b"\x02\x01s",
             NAMES,
             times,
+            &expiry("f", 9_000_000_000_000),
+            b"\x02\x01t",
+            NAMES,
+            &expiry("f", 1_000_000_000_000),
             cron,
             b"\x03\x01z\x02\x01f\x011\x01g\x012",
             times,
@@ -113,11 +117,18 @@ fn the_member_expiry_times_of_keydb_are_applied_or_reported() {
         ],
     );
     let node = empty_node(&[]);
+    refusal(
+        import_of(&bytes, &node),
+        "key \"s\" of database 0 is a set or sorted set with members that expire",
+    );
     let report = succeeded(import_of(&bytes, &node).args(["--json", "--skip-unsupported"]).output().unwrap());
-    assert!(report.matches("which will not expire").count() == 2 && report.contains("cron job"), "{report}");
+    assert!(
+        report.matches("with members that expire").count() == 2 && report.contains("cron job"),
+        "{report}"
+    );
     node.client().check(&[
-        ("SMEMBERS s", r#"["g"]"#),
-        ("ZRANGE z 0 -1", r#"["g"]"#),
+        ("EXISTS s z", ":0"),
+        ("SMEMBERS t", r#"["g"]"#),
         ("HPEXPIRETIME h FIELDS 2 f g", "[:-2, :9000000000000]"),
     ]);
 }
