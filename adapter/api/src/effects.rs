@@ -26,6 +26,9 @@ pub enum Gap {
     /// A snapshot has replaced the content.
     #[error("this node has installed a snapshot")]
     Replaced,
+    /// A full synchronization or an import has begun.
+    #[error("the cluster loads a new copy of its data")]
+    Loading,
     /// The wall clock stepped, so every expiry maps to a different Unix time.
     #[error("the wall clocks have stepped, which moves all expiry times")]
     ClockStep,

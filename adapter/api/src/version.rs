@@ -44,5 +44,11 @@ pub const WITH_UNIX_DELIVERY_TIMES: u16 = 8;
 pub const WITH_UNKNOWN_IDLE_TIME: u16 = 8;
 /// `VSIM … FILTER` reads strings that are not Unicode, such as those with half a surrogate pair.
 pub const WITH_BINARY_ATTRIBUTES: u16 = 8;
+/// A full synchronization keeps the old data until it is complete, and a source records its origin. `RAFT.IMPORT`.
+pub const WITH_KEPT_COPY: u16 = 8;
+/// The commands of a followed server have the limits of a client's.
+pub const WITH_METERED_SOURCES: u16 = 8;
 /// In a log entry too, `KEYS`, `SCAN` and `RANDOMKEY` find only the keys of their user.
 pub const WITH_OWN_KEYS: u16 = 8;
+/// `DUMP` keeps a stream's idempotent producers and released entries, and marks values that servers pack differently.
+pub const WITH_WHOLE_STREAM_DUMPS: u16 = 8;

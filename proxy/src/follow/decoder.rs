@@ -244,7 +244,7 @@ mod tests {
         };
         decoder.run(
             reader,
-            &PsyncReply { is_full: false, replication_id: String::new(), cluster_id: None, offset: 0 },
+            &PsyncReply { is_full: false, replication_id: String::new(), origin: None, offset: 0 },
         );
         let (mut counts, mut end) = (Vec::new(), 0);
         while let Ok(Decoded::Steps(steps)) = received.try_recv() {

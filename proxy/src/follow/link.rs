@@ -1,19 +1,24 @@
 //! The leader's replication link to one source. It connects, proposes the received commands, and records failures.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use adapter::CommandBuffer;
+use adapter::batch::Scope;
+use adapter::command::DEFERRED;
 use adapter::command::follow::{self, Change, Link, Op, Phase, Setup, Source, State, Steps, Verdict};
+use adapter::usage::Usage;
+use adapter::version::WITH_KEPT_COPY;
 use conf::{ClusterConfig, Consistency};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use nix::sys::statvfs::statvfs;
+use raft::ProposeError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{interval, sleep};
 
@@ -34,9 +39,6 @@ const RETRY: Duration = Duration::from_millis(50);
 /// The maximum length of a stored failure reason, in characters.
 const REASON_CHARS: usize = 500;
 
-/// For the address of each source that has answered, the id of its cluster or its replication id. All links share it.
-pub(super) type Origins = Mutex<HashMap<String, String>>;
-
 /// Why a connection has ended.
 enum Ended {
     /// The replicated state was changed outside this session.
@@ -52,8 +54,10 @@ impl From<io::Error> for Ended {
 }
 
 /// Follows the source at an index. Never returns.
-pub(super) async fn run(shared: Arc<Shared>, origins: Arc<Origins>, index: usize) {
+pub(super) async fn run(shared: Arc<Shared>, index: usize) {
     let (mut logged, mut backoff, mut not_before) = (None, Duration::ZERO, Instant::now());
+    // The limits at the end of the last session.
+    let mut tried: Option<Usage> = None;
     loop {
         let is_current = shared.handle.read_barrier(Consistency::Linearizable, 0).await.is_ok();
         let state = follow::read(shared.handle.adapter()).await.ok().flatten().filter(|_| is_current);
@@ -61,20 +65,21 @@ pub(super) async fn run(shared: Arc<Shared>, origins: Arc<Origins>, index: usize
             let stoppage = source.stoppage();
             // Each attempt at a snapshot makes the source fork.
             let has_failed_to_load = source.phase == Phase::Loading && matches!(source.link, Link::Down(_));
+            let limits = shared.command_limits().await;
+            let may_fit = source.is_over_limit() && tried.is_none_or(|tried| is_raised(limits, tried));
             match &stoppage {
                 Some(text) if logged != stoppage => tracing::error!("{text}"),
-                Some(_) => {}
+                Some(_) if !may_fit => {}
                 None if has_failed_to_load && Instant::now() < not_before => {}
-                None => {
+                _ => {
                     backoff = if has_failed_to_load {
                         (2 * backoff + RECHECK).min(MAX_BACKOFF)
                     } else {
                         Duration::ZERO
                     };
-                    Session { shared: &shared, origins: &origins, index, source: source.clone() }
-                        .run(state)
-                        .await;
+                    Session { shared: &shared, index, source: source.clone() }.run(state).await;
                     not_before = Instant::now() + backoff;
+                    tried = Some(shared.command_limits().await);
                 }
             }
             logged = stoppage;
@@ -83,10 +88,14 @@ pub(super) async fn run(shared: Arc<Shared>, origins: Arc<Origins>, index: usize
     }
 }
 
+/// Whether a command that has exceeded the `tried` limits deserves another attempt. The free space fluctuates.
+fn is_raised(limits: Usage, tried: Usage) -> bool {
+    !limits.is_within(tried.saturating_add(Usage::new(0, 0, tried.disk / 8)))
+}
+
 /// One connection to a source.
 struct Session<'a> {
     shared: &'a Shared,
-    origins: &'a Origins,
     index: usize,
     /// The replicated state at the start, with the token and the link as this session has changed them.
     source: Source,
@@ -125,7 +134,10 @@ impl Session<'_> {
             self.change(Change::Link(Link::Connecting)).await?;
         }
         let (connection, agreement) = self.connect(&state.setup).await?;
-        self.claim(agreement.cluster_id.as_ref().unwrap_or(&agreement.replication_id), state)?;
+        if state.sources.len() > 1 && self.shared.cluster_version() >= WITH_KEPT_COPY {
+            let origin = agreement.origin.as_ref().unwrap_or(&agreement.replication_id);
+            self.change(Change::Claim(origin.clone())).await?;
+        }
         let (is_full, offset, id) = (agreement.is_full, agreement.offset, agreement.replication_id.clone());
         let committed = Arc::new(AtomicU64::new(if is_full { 0 } else { offset }));
         let pieces = self.start_threads(connection, agreement, &committed, state)?;
@@ -139,33 +151,15 @@ impl Session<'_> {
         self.pipe(pieces, &committed, is_full).await
     }
 
-    /// Stops if another source has the same data, whose writes would be applied twice.
-    fn claim(&self, origin: &str, state: &State) -> Result<(), Ended> {
-        let (mut origins, own) =
-            (self.origins.lock().unwrap_or_else(PoisonError::into_inner), self.source.address());
-        let mut others = state.sources.iter().map(Source::address).filter(|address| *address != own);
-        if let Some(other) = others.find(|address| origins.get(address).is_some_and(|its| its == origin)) {
-            let reason =
-                format!("it has the same data as {other}; name only one node of each replication group");
-            return Err(Ended::Failed(Link::Stopped(reason)));
-        }
-        origins.insert(own, origin.to_owned());
-        Ok(())
-    }
-
     async fn connect(&self, setup: &Setup) -> Result<(Connection, PsyncReply), Ended> {
         let (config, setup, source) = (self.shared.config.load_full(), setup.clone(), self.source.clone());
         let mut own = vec![format!("run_id:{}", self.shared.run_id)];
         own.extend((!setup.cluster_id.is_empty()).then(|| format!("raft_cluster_id:{}", setup.cluster_id)));
-        let (sender, mut connected) = oneshot::channel();
-        // Not a blocking task of the runtime: a shutdown would wait for it.
-        thread::Builder::new().name("source-connect".to_owned()).spawn(move || {
-            let result = login(&config, &setup).and_then(|login| receiver::handshake(&source, &login, &own));
-            drop(sender.send(result));
-        })?;
+        let mut connected =
+            pin!(off_runtime(move || receiver::handshake(&source, &login(&config, &setup)?, &own)));
         loop {
             tokio::select! {
-                result = &mut connected => return Ok(result.map_err(io::Error::other)??),
+                result = &mut connected => return Ok(result?),
                 () = sleep(RECHECK) => self.check_token().await?,
             }
         }
@@ -272,8 +266,9 @@ impl Session<'_> {
     /// Retries a proposal until its outcome is known. The ops are idempotent.
     async fn commit(&self, commands: &CommandBuffer) -> Result<(), Ended> {
         loop {
-            match self.shared.handle.propose(commands.clone()).await {
-                Ok(committed) if is_applied(&committed.replies) => return Ok(()),
+            match verdict(self.shared, commands).await {
+                Ok(Some(Verdict::Applied)) => return Ok(()),
+                Ok(Some(Verdict::Unfinished)) => continue,
                 Ok(_) => return Err(Ended::Stale),
                 Err(error) => tracing::debug!(%error, "a proposal for the source is retried"),
             }
@@ -290,16 +285,29 @@ impl Session<'_> {
 }
 
 async fn propose(shared: &Shared, commands: CommandBuffer, offset: u64) -> Proposed {
-    let outcome = shared.handle.propose(commands.clone()).await;
-    Proposed { commands, offset, is_applied: outcome.is_ok_and(|committed| is_applied(&committed.replies)) }
+    let is_applied = matches!(verdict(shared, &commands).await, Ok(Some(Verdict::Applied)));
+    Proposed { commands, offset, is_applied }
 }
 
-fn is_applied(replies: &[adapter::Reply]) -> bool {
-    replies.first().and_then(Verdict::of) == Some(Verdict::Applied)
+/// Proposes an op once, with this node's limits.
+async fn verdict(shared: &Shared, commands: &CommandBuffer) -> Result<Option<Verdict>, ProposeError> {
+    let scope = Scope { is_deferrable: true, ..Scope::new(shared.command_limits().await) };
+    let reply = shared.handle.propose(commands.clone().in_scope(scope)).await?.replies.pop();
+    Ok(reply
+        .and_then(|reply| if reply == DEFERRED { Some(Verdict::Unfinished) } else { Verdict::of(&reply) }))
+}
+
+/// Talks to a source on a thread of its own. A shutdown would wait for a blocking task of the runtime.
+pub(super) async fn off_runtime<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (sender, result) = oneshot::channel();
+    thread::Builder::new().name("source-connect".to_owned()).spawn(move || drop(sender.send(work())))?;
+    result.await.map_err(io::Error::other)?
 }
 
 /// The replicated credentials, with this node's certificates.
-fn login(config: &ClusterConfig, setup: &Setup) -> io::Result<Login> {
+pub(super) fn login(config: &ClusterConfig, setup: &Setup) -> io::Result<Login> {
     let password = password::open(&config.cluster, &setup.sealed_password)
         .ok_or_else(|| io::Error::other("cluster.secret has changed: set masterauth and repeat REPLICAOF"))?;
     let tls = setup.tls.then(|| {

@@ -12,10 +12,12 @@
 //! | [`spool`] | buffers the stream, so that the source's output buffer does not overflow |
 //! | [`decoder`] | turns the snapshot and the stream into batches |
 //! | [`selected`] | leaves out the keys that are not selected |
+//! | [`origins`] | finds sources that have the same data |
 //! | [`password`] | encrypts the password for the replicated state |
 
 mod decoder;
 mod link;
+pub(crate) mod origins;
 pub(crate) mod password;
 mod receiver;
 mod selected;
@@ -47,11 +49,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             false => 0,
         };
         if links.len() != wanted {
-            let origins = Arc::default();
             // Dropping the old set aborts its tasks.
-            links = (0..wanted)
-                .map(|index| link::run(Arc::clone(&shared), Arc::clone(&origins), index))
-                .collect();
+            links = (0..wanted).map(|index| link::run(Arc::clone(&shared), index)).collect();
         }
         tokio::select! {
             _ = leaders.changed() => {}

@@ -27,8 +27,8 @@ pub(super) struct PsyncReply {
     /// Whether a snapshot comes first.
     pub(super) is_full: bool,
     pub(super) replication_id: String,
-    /// Set by a raft-proxy, which has a new replication id for each stream.
-    pub(super) cluster_id: Option<String>,
+    /// The id of the data of a raft-proxy, which has a new replication id for each stream.
+    pub(super) origin: Option<String>,
     /// The offset after which the stream begins.
     pub(super) offset: u64,
 }
@@ -44,7 +44,7 @@ pub(super) fn handshake(
 ) -> io::Result<(Connection, PsyncReply)> {
     let mut connection = Connection::open(&source.address(), login, SILENCE)?;
     // A user for replication need not have INFO.
-    let info = connection.call(&["INFO", "server", "raft"])?.text();
+    let info = connection.call(&["INFO", "server", "replication", "raft"])?.text();
     if info.lines().any(|line| own.iter().any(|own| own == line)) {
         return Err(io::Error::other("the source is a node of this cluster"));
     }
@@ -63,9 +63,13 @@ pub(super) fn handshake(
     }
     let agreement =
         agreement(&reply.text(), source).ok_or_else(|| io::Error::other("unexpected reply to PSYNC"))?;
-    let cluster_id =
-        info.lines().find_map(|line| line.strip_prefix("raft_cluster_id:")).filter(|id| !id.is_empty());
-    Ok((connection, PsyncReply { cluster_id: cluster_id.map(str::to_owned), ..agreement }))
+    let origin = info_field(&info, "master_replid").filter(|_| info.contains("\nraft_cluster_id:"));
+    Ok((connection, PsyncReply { origin: origin.map(str::to_owned), ..agreement }))
+}
+
+/// A field of `INFO` that is not empty.
+pub(super) fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).filter(|value| !value.is_empty())
 }
 
 fn agreement(reply: &str, source: &Source) -> Option<PsyncReply> {
@@ -80,7 +84,7 @@ fn agreement(reply: &str, source: &Source) -> Option<PsyncReply> {
     (is_id && offset < 1 << 52).then(|| PsyncReply {
         is_full,
         replication_id: id.to_owned(),
-        cluster_id: None,
+        origin: None,
         offset,
     })
 }

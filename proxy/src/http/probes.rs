@@ -8,11 +8,12 @@
 //! | `linearizable_read` | a quorum confirms the leader, and this node has applied up to the read index |
 //! | `storage` | the storage can read and write |
 //! | `applied_lag` | at most 1000 log entries are unapplied |
-//! | `loading` | no adoption keeps clients from being served |
+//! | `loading` | no adoption or import keeps clients from being served |
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use adapter::command::follow;
 use conf::Consistency;
 use hyper::StatusCode;
 use raft::ReadError;
@@ -99,6 +100,7 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
     // A probe needs no login, and a storage's error may name a key.
     let is_open = shared.users.is_open(&shared.config.load());
     let detail = if is_open { health.detail } else { "see /cluster/status".to_owned() };
+    let is_importing = follow::is_importing(shared.handle.adapter()).await;
     vec![
         Check::new("started", None),
         Check::new("leader", unless(has_leader, &|| "this node knows no leader".to_owned())),
@@ -107,7 +109,8 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
         Check::new("applied_lag", excessive_lag(status.applied, status.last_log)),
         Check::new(
             "loading",
-            unless(!is_loading(shared).await, &|| "existing data is not adopted yet".to_owned()),
+            unless(!is_loading(shared).await, &|| "existing data is not adopted yet".to_owned())
+                .or(unless(!is_importing, &|| "an import is not finished".to_owned())),
         ),
     ]
 }

@@ -55,6 +55,11 @@ pub fn may_have_large_reply(mut commands: Commands<'_>) -> bool {
 /// An entry that has used more is full. Changing this needs a new cluster version.
 const FULL: Usage = Usage::new(32 << 20, 4_000_000, 32 << 20);
 
+/// Whether an entry that has used this much takes no further costly command.
+pub(super) fn is_full(used: Usage, limits: Usage) -> bool {
+    !used.is_within(FULL) || disk::is_notable(used.disk, limits.disk)
+}
+
 /// How a command of an entry runs.
 pub(super) enum Turn<'b> {
     Deferred,
@@ -144,7 +149,7 @@ impl EntryBudget {
         if metering == Metering::Counted {
             return self.used.memory > FULL.memory;
         }
-        !self.used.is_within(FULL) || disk::is_notable(self.used.disk, limits.disk) || self.has_flushed
+        is_full(self.used, limits) || self.has_flushed
     }
 
     fn begin_unit(&mut self, limits: Usage, is_transaction: bool) {

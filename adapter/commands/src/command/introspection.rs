@@ -86,6 +86,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "[AUTH(username password)] [TLS] [MATCH pattern] [EXCLUDE excluded] [MAPDB(from:integer \
              to:integer)] [SKIPUNSUPPORTED] SOURCES source(host port)...",
         ),
+    Spec::front("raft.import", -2, Group::Server, MANAGE.or(Flags::STALE))
+        .doc("7.2.0", "Begins, finishes or discards a copy that no client sees until it is complete.")
+        .syntax("action(CHECK | BEGIN | FINISH | DISCARD) [arg...]"),
     Spec::front("raft.timeout_now", 1, Group::Server, MANAGE).doc("7.2.0", "Makes this node the leader."),
 ];
 

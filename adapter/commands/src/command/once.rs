@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::arg::{is, parse_i64};
 use super::wrappers;
 use super::{
-    Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, in_database_mut, legacy,
-    resolve, run_in_entry, text,
+    Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, follow, in_database_mut,
+    legacy, resolve, text,
 };
 use crate::command::random::SeededRng;
 
@@ -44,7 +44,7 @@ const MAX_SESSIONS: u64 = 10_000;
 /// Larger replies are not kept.
 const MAX_REPLY_BYTES: usize = 64 * 1024;
 
-const NO_SESSION: Stop =
+pub(super) const NO_SESSION: Stop =
     Stop::text("NOSESSION there is no such session: it has expired, was closed, or was never opened");
 const STALE_SEQUENCE: Stop =
     Stop::text("ERR sequence number is behind the last one of its session, whose reply alone is kept");
@@ -201,10 +201,8 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
         in_database_mut(keyspace, SESSIONS, |keyspace| session.write(keyspace, id))?;
         return room.take(session.reply.again()?);
     }
-    let database = keyspace.selected();
     let reads = matches!(resolve(inner)?.handler, Handler::Read(_));
-    // Every cluster version with sessions also supports multiple databases.
-    let outcome = run_in_entry(keyspace, Some(database), inner, call.seed, room);
+    let outcome = follow::run_in_session(keyspace, id, inner, call.seed, room);
     let is_rejected = is_rejection(&outcome) && !legacy::stores_rejections(keyspace.cluster_version());
     let reply = match outcome {
         Ok(reply) => reply,

@@ -431,7 +431,7 @@ fn dbsize(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {
 
 /// For each non-empty database, including internal ones: its number, its key count and its count of keys with a TTL.
 fn keyspace(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {
-    let sizes = keyspace.database_sizes()?;
+    let sizes = super::follow::sizes_without_old_copy(keyspace)?;
     let shown = sizes
         .iter()
         .map(|size| Reply::Array([size.database.into(), size.keys, size.deadlines].map(Reply::count).into()));

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use adapter::aof;
 use adapter::command::{self, arg::is};
+use bytes::Bytes;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -41,10 +42,15 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Describes a command by its position in the pipeline, where `MULTI` is the first.
+    /// Describes a command by its position in the pipeline, where `MULTI` is the first and `EXEC` the last.
     pub(super) fn describe(&self, index: usize) -> String {
-        let args = aof::Commands::new(&self.pipeline.bytes[..]).nth(index).and_then(Result::ok);
-        args.map_or_else(|| "EXEC".to_owned(), |args| describe(&borrowed(&args)))
+        let args = aof::Commands::new(&self.pipeline.bytes[..]).flatten().take(index + 1).last();
+        let command = describe(&borrowed(&args.unwrap_or_default()));
+        if index < self.pipeline.count {
+            command
+        } else {
+            format!("the transaction that ends with {command}")
+        }
     }
 }
 
@@ -65,6 +71,8 @@ pub(super) struct Builder {
     arguments: usize,
     strings: Strings,
     last_key: Option<u64>,
+    /// The next command must not begin another batch.
+    is_joined: bool,
 }
 
 impl Builder {
@@ -80,7 +88,7 @@ impl Builder {
         let is_full = self.pipeline.count >= COMMANDS * slack
             || self.arguments >= ARGUMENTS * slack
             || self.pipeline.bytes.len() + self.strings.encoded.len() >= BYTES * slack;
-        let full = if is_full { self.finish() } else { None };
+        let full = if is_full && !self.is_joined { self.finish() } else { None };
         if self.database.is_none() {
             self.pipeline.push(&[b"MULTI"]);
         }
@@ -102,6 +110,17 @@ impl Builder {
         self.last_key = first_key;
         self.footprint.is_everything |= keys.is_empty();
         self.footprint.keys.extend(keys);
+        full
+    }
+
+    /// Like [`Self::push`], for commands that one batch must hold.
+    pub(super) fn push_whole(&mut self, database: u8, commands: &[Vec<Bytes>]) -> Option<(Batch, Footprint)> {
+        let mut full = None;
+        for args in commands {
+            full = self.push(database, &borrowed(args)).or(full);
+            self.is_joined = true;
+        }
+        self.is_joined = false;
         full
     }
 

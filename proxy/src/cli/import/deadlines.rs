@@ -14,11 +14,11 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::failure::Failure;
-use super::connection::{ask, unexpected};
+use super::connection::unexpected;
 use super::sender::Sender;
 use super::source::borrowed;
-use super::target::Target;
-use crate::resp::client::{Call, Client, Value};
+use super::staged::Import;
+use crate::resp::client::{Call, Value};
 
 /// How far deadlines are moved, in milliseconds: 279 years.
 const SHIFT: i64 = 8_800_000_000_000;
@@ -199,21 +199,41 @@ impl Deferred {
         }
     }
 
+    /// Samples of the commands that [`Self::restore`] may send.
+    pub(super) fn commands(&self) -> &'static [&'static str] {
+        const ALL: [&str; 6] = [
+            "SCAN 0",
+            "PEXPIRETIME k",
+            "PEXPIREAT k 1",
+            "HSCAN k 0",
+            "HPEXPIRETIME k FIELDS 1 f",
+            "HPEXPIREAT k 1 FIELDS 1 f",
+        ];
+        match self.has_fields {
+            _ if self.is_empty() => &[],
+            true => &ALL,
+            false => &ALL[..3],
+        }
+    }
+
     /// Moves all deferred deadlines back, which removes what has expired.
-    pub(super) fn restore(&self, target: &Target, sender: &mut Sender<'_>) -> Result<(), Failure> {
+    pub(super) fn restore(
+        &self,
+        import: &Import,
+        databases: u8,
+        sender: &mut Sender<'_>,
+    ) -> Result<(), Failure> {
         if self.is_empty() {
             return Ok(());
         }
         sender.flush()?;
         let bar = indicatif::ProgressBar::new_spinner().with_message("Setting deadlines");
-        let mut client = Client::new(target.cluster.clone());
-        for (database, _) in (0..=u8::MAX).zip(target.sizes()?).filter(|(_, size)| *size > 0) {
-            client.database = database.into();
-            let mut scan = Scan { client: &mut client, sender: &mut *sender, database };
+        for database in 0..databases {
+            let mut scan = Scan { import, sender: &mut *sender, database };
             for owner in self.has_fields.then_some(Owner::Field).into_iter().chain([Owner::Key]) {
                 let mut pager = Pager::keys((owner == Owner::Field).then_some("hash"), PAGE);
                 while !pager.is_done() {
-                    let reply = scan.client.call(&pager.request())?;
+                    let reply = import.read(database, [pager.request()])?.pop().unwrap_or(Value::Null);
                     let mut keys = page(&mut pager, &reply)?;
                     keys.retain(|key| self.contains(key));
                     match owner {
@@ -231,14 +251,14 @@ impl Deferred {
 
 /// Reads the deadlines in a database and sends the commands that move them back.
 struct Scan<'a, 's> {
-    client: &'a mut Client,
+    import: &'a Import,
     sender: &'a mut Sender<'s>,
     database: u8,
 }
 
 impl Scan<'_, '_> {
-    fn ask(&mut self, calls: impl Iterator<Item = Call>) -> Result<Vec<Value>, Failure> {
-        ask(self.client, &calls.collect::<Vec<_>>())
+    fn ask(&self, calls: impl Iterator<Item = Call>) -> Result<Vec<Value>, Failure> {
+        self.import.read(self.database, calls)
     }
 
     fn restore_keys(&mut self, keys: &[Bytes]) -> Result<(), Failure> {

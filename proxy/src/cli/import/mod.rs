@@ -1,17 +1,20 @@
 //! `raft-proxy import`: loads an RDB file, an AOF or an AOF directory into an empty cluster.
 //!
-//! The files ([`files`], [`unpack`]) are read twice as a sequence of commands ([`source`], [`selection`]).
-//! The first pass ([`survey`]) finds
-//! everything that can be wrong with them, and the second sends them in transactions ([`batch`]), each exactly once
-//! ([`sender`]). [`deadlines`] keeps keys from expiring while an AOF still refers to them.
+//! The files ([`files`], [`unpack`]) are read twice as a sequence of commands ([`source`], [`selection`]). The first pass ([`survey`]) finds
+//! what is wrong with the files, and the second sends them in transactions ([`batch`]), each exactly once ([`sender`]), to a
+//! copy that no client sees until it is complete ([`staged`]). [`deadlines`] keeps keys from expiring while an AOF still
+//! refers to them. A dry run is a [`rehearsal`] of the second pass, and so is a pass before an [`overwrite`].
 
 mod batch;
 mod connection;
 mod deadlines;
 mod files;
+mod overwrite;
+mod rehearsal;
 mod selection;
 mod sender;
 mod source;
+mod staged;
 mod survey;
 mod target;
 mod unpack;
@@ -24,7 +27,10 @@ use clap::{ArgMatches, Command, value_parser};
 use indicatif::HumanBytes;
 use serde_json::json;
 
+use self::rehearsal::Rehearsal;
+use self::sender::Writers;
 use self::source::Source;
+pub(super) use self::staged::Import;
 use self::survey::Survey;
 use self::target::Target;
 use super::client::Login;
@@ -74,7 +80,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         None => None,
     };
     let overwrites = args.get_flag("overwrite");
-    target.iter().filter(|_| !overwrites).try_for_each(Target::check_empty)?;
+    match &target {
+        Some(target) if overwrites => target.check_writable()?,
+        Some(target) => Import::check(&target.cluster, false)?,
+        None => {}
+    }
     let survey = Survey::of(&source, &target.as_ref().map(|target| target.limits).unwrap_or_default())?;
     if overwrites && survey.contents.aof_commands > 0 {
         return Err(Failure::Usage("--overwrite needs RDB files, without AOF commands".to_owned()));
@@ -92,7 +102,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     for warning in warnings.iter().filter(|_| !is_json) {
         eprintln!("Warning: {warning}.");
     }
-    let keys = match target.filter(|_| !args.get_flag("dry-run")) {
+    let is_dry = args.get_flag("dry-run");
+    if is_dry || overwrites {
+        rehearse(&source, &survey, target.as_ref(), overwrites)?;
+    }
+    let keys = match target.filter(|_| !is_dry) {
         Some(target) if overwrites => Some(overwrite(&source, &target)?),
         Some(target) => Some(import(&source, &survey, &target)?),
         None => None,
@@ -132,69 +146,57 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
 
 /// The second pass. Returns the number of keys that the cluster has afterwards.
 fn import(source: &Source, survey: &Survey, target: &Target) -> Result<u64, Failure> {
-    // The first pass may have taken long.
-    target.check_empty()?;
-    let deferred = &survey.deferred;
-    sender::with_sender(&target.cluster, |sender| {
+    let (import, deferred) = (Import::begin(&target.cluster, false)?, &survey.deferred);
+    let sent = import.send(|sender| {
         source.read("Importing", &mut |mut record| {
             deferred.defer(&mut record.args);
             sender.push(record.database, &source::borrowed(&record.args))
         })?;
-        deferred.restore(target, sender)
+        deferred.restore(&import, target.limits.databases, sender)
+    });
+    sent.and_then(|()| import.finish()).map_err(|why| {
+        Failure::Failed(format!(
+            "{why}. The import is incomplete: the cluster answers LOADING until you repeat it, or send RAFT.IMPORT DISCARD"
+        ))
     })?;
-    Ok(target.sizes()?.iter().sum())
+    target.keys()
 }
 
-/// Like [`import`], but deletes each key first, and leaves other keys and the function libraries alone.
+/// Like [`import`], but replaces each key while clients go on, and leaves other keys and the function libraries alone.
 fn overwrite(source: &Source, target: &Target) -> Result<u64, Failure> {
-    let mut previous = None;
-    sender::with_sender(&target.cluster, |sender| {
-        source
-            .read("Importing", &mut |record| {
-                let args = source::borrowed(&record.args);
-                replace_key(&mut previous, record.database, &args, |args| sender.push(record.database, args))
-            })
-            .map(drop)
+    let (writers, max_bytes) = (Writers::open(&target.cluster)?, target.limits.transaction_bytes);
+    let sent = writers.send(|sender| {
+        overwrite::read(source, "Importing", max_bytes, &mut |database, commands| {
+            sender.push_whole(database, commands)
+        })
+    });
+    sent.map_err(|why| {
+        Failure::Failed(format!("{why}. Only some keys may have been replaced; repeat the import"))
     })?;
-    Ok(target.sizes()?.iter().sum())
+    writers.close();
+    target.keys()
 }
 
-/// Sends a command, after a DEL if it is the first for its key. The commands for one key are consecutive.
-fn replace_key(
-    previous: &mut Option<(u8, Vec<u8>)>,
-    database: u8,
-    args: &[&[u8]],
-    mut send: impl FnMut(&[&[u8]]) -> Result<(), Failure>,
+/// Fails where [`import`] or [`overwrite`] would.
+fn rehearse(
+    source: &Source,
+    survey: &Survey,
+    target: Option<&Target>,
+    overwrites: bool,
 ) -> Result<(), Failure> {
-    let Some(at) = adapter::command::resolve(args).ok().and_then(|spec| spec.key_indices(args).pop()) else {
-        return Ok(());
-    };
-    if previous.as_ref().is_none_or(|(number, key)| (*number, &key[..]) != (database, args[at])) {
-        // The reader deletes a key that turns out to be too large. If none of it was written, the old one stays.
-        if args[0] == b"DEL" {
-            return Ok(());
-        }
-        *previous = Some((database, args[at].to_vec()));
-        send(&[b"DEL", args[at]])?;
+    let mut rehearsal = Rehearsal::new(target)?;
+    rehearsal.check_permissions(&["RAFT.SESSION OPEN", "RAFT.ONCE id 1 DBSIZE", "DBSIZE"])?;
+    rehearsal.check_permissions(survey.deferred.commands())?;
+    if overwrites {
+        let max_bytes = target.map(|target| target.limits).unwrap_or_default().transaction_bytes;
+        overwrite::read(source, "Rehearsing", max_bytes, &mut |database, commands| {
+            rehearsal.push_whole(database, commands)
+        })?;
+    } else {
+        source.read("Rehearsing", &mut |mut record| {
+            survey.deferred.defer(&mut record.args);
+            rehearsal.push_whole(record.database, &[record.args])
+        })?;
     }
-    send(args)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_skipped_key_keeps_its_old_value_although_another_database_has_the_same_name() {
-        let (mut previous, mut sent) = (None, Vec::new());
-        for (database, line) in
-            [(0, "SADD k a"), (0, "SADD k b"), (1, "DEL k"), (2, "SADD k c"), (2, "DEL k")]
-        {
-            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let send = |args: &[&[u8]]| {
-                sent.push(format!("{database} {}", args.join(&b' ').escape_ascii()));
-                Ok(())
-            };
-            assert!(super::replace_key(&mut previous, database, &args, send).is_ok());
-        }
-        assert_eq!(sent, ["0 DEL k", "0 SADD k a", "0 SADD k b", "2 DEL k", "2 SADD k c", "2 DEL k"]);
-    }
+    rehearsal.finish()
 }

@@ -5,6 +5,8 @@
 //! overlap it.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -28,8 +30,6 @@ struct State {
     unfinished: BTreeMap<u64, Arc<Footprint>>,
     /// The first failure, which stops everything.
     failure: Option<String>,
-    /// Whether a batch may have been applied.
-    has_written: bool,
 }
 
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Progress {
 type Job = (u64, Batch, Arc<Footprint>);
 
 /// Takes commands in the order in which they are to take effect.
-pub(super) struct Sender<'a> {
+pub(in crate::cli) struct Sender<'a> {
     builder: Builder,
     /// Batches go to the connections in turn, so the oldest unfinished one is never stuck in a queue.
     queues: Vec<SyncSender<Job>>,
@@ -83,8 +83,14 @@ pub(super) struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    pub(super) fn push(&mut self, database: u8, args: &[&[u8]]) -> Result<(), Failure> {
+    pub(in crate::cli) fn push(&mut self, database: u8, args: &[&[u8]]) -> Result<(), Failure> {
         let full = self.builder.push(database, args);
+        self.dispatch(full)
+    }
+
+    /// Adds commands that take effect together.
+    pub(super) fn push_whole(&mut self, database: u8, commands: &[Vec<Bytes>]) -> Result<(), Failure> {
+        let full = self.builder.push_whole(database, commands);
         self.dispatch(full)
     }
 
@@ -107,77 +113,92 @@ impl Sender<'_> {
     }
 }
 
-/// Calls `fill`, and returns when all that it has pushed is applied.
-pub(super) fn with_sender(
-    cluster: &Endpoints,
-    fill: impl FnOnce(&mut Sender<'_>) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let progress = &Progress::default();
-    let sessions = (0..CONNECTIONS).map(|_| Session::open(cluster)).collect::<Result<Vec<_>, _>>()?;
-    thread::scope(|scope| {
-        let mut queues = Vec::new();
-        for session in sessions {
-            let (queue, jobs) = sync_channel(1);
-            queues.push(queue);
-            scope.spawn(move || session.run(jobs, progress));
-        }
-        let mut sender = Sender { builder: Builder::default(), queues, sent: 0, progress };
-        if let Err(failure) = fill(&mut sender).and_then(|()| sender.flush()) {
-            progress.fail(&failure);
-        }
-    });
-    let state = progress.lock();
-    match &state.failure {
-        None => Ok(()),
-        Some(why) if state.has_written => Err(Failure::Failed(format!(
-            "{why}. The import is incomplete: run FLUSHALL and FUNCTION FLUSH before you start it again"
-        ))),
-        Some(why) => Err(Failure::Failed(why.clone())),
+/// The sessions that send batches.
+pub(super) struct Writers(Vec<Session>);
+
+impl Writers {
+    pub(super) fn open(cluster: &Endpoints) -> Result<Self, Failure> {
+        (0..CONNECTIONS).map(|_| Session::open(cluster)).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = Bytes> {
+        self.0.iter().map(|session| session.id.clone())
+    }
+
+    /// Calls `fill`, and returns when all that it has pushed is applied.
+    pub(super) fn send(
+        &self,
+        fill: impl FnOnce(&mut Sender<'_>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let progress = &Progress::default();
+        thread::scope(|scope| {
+            let mut queues = Vec::new();
+            for session in &self.0 {
+                let (queue, jobs) = sync_channel(1);
+                queues.push(queue);
+                scope.spawn(move || session.run(jobs, progress));
+            }
+            let mut sender = Sender { builder: Builder::default(), queues, sent: 0, progress };
+            fill(&mut sender).and_then(|()| sender.flush()).inspect_err(|failure| progress.fail(failure))
+        })
+    }
+
+    pub(super) fn close(self) {
+        self.0.into_iter().for_each(Session::close);
     }
 }
 
 /// A connection with its `RAFT.ONCE` session.
-struct Session {
-    client: Client,
-    id: Bytes,
+pub(super) struct Session {
+    client: Mutex<Client>,
+    pub(super) id: Bytes,
+    /// The last sequence number that was used.
+    sequence: AtomicU64,
 }
 
 impl Session {
-    fn open(cluster: &Endpoints) -> Result<Self, Failure> {
+    pub(super) fn open(cluster: &Endpoints) -> Result<Self, Failure> {
         let mut client = Client::new(cluster.clone());
         match client.call(&["RAFT.SESSION", "OPEN", SESSION_TTL])? {
-            Value::Text(id) => Ok(Self { client, id }),
+            Value::Text(id) => Ok(Self { client: Mutex::new(client), id, sequence: AtomicU64::new(0) }),
             other => Err(unexpected(&other)),
         }
     }
 
-    fn run(mut self, jobs: Receiver<Job>, progress: &Progress) {
+    pub(super) fn client(&self) -> MutexGuard<'_, Client> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn close(self) {
+        // A session that cannot be closed expires.
+        let _ = self.client().call(&[&b"RAFT.SESSION"[..], b"CLOSE", &self.id]);
+    }
+
+    fn run(&self, jobs: Receiver<Job>, progress: &Progress) {
         for (number, batch, footprint) in jobs {
             if let Err(failure) = self.apply(number, &batch, &footprint, progress) {
                 return progress.fail(&failure);
             }
             progress.update(|state| drop(state.unfinished.remove(&number)));
         }
-        // A session that cannot be closed expires.
-        let _ = self.client.call(&[&b"RAFT.SESSION"[..], b"CLOSE", &self.id]);
     }
 
     fn apply(
-        &mut self,
+        &self,
         number: u64,
         batch: &Batch,
         footprint: &Footprint,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let exec = ["RAFT.ONCE".into(), self.id.clone(), number.to_string().into(), "EXEC".into()];
+        let sequence = self.sequence.fetch_add(1, Relaxed) + 1;
+        let exec = ["RAFT.ONCE".into(), self.id.clone(), sequence.to_string().into(), "EXEC".into()];
         let mut is_cancelled = false;
-        let replies = self.client.exchange(batch.pipeline.count + 1, |connection| {
+        let replies = self.client().exchange(batch.pipeline.count + 1, |connection| {
             connection.send_encoded(&batch.pipeline.bytes)?;
             is_cancelled = progress.wait_for_turn(number, footprint).is_err();
             if is_cancelled {
                 return connection.send(&[["DISCARD"]]);
             }
-            progress.lock().has_written = true;
             connection.send(&[&exec])
         })?;
         if is_cancelled {
@@ -186,6 +207,11 @@ impl Session {
         let results = match replies.last() {
             Some(Value::Array(results)) => &results[..],
             Some(Value::Error(text)) if text.starts_with(APPLIED_BEFORE) => return Ok(()),
+            Some(Value::Error(text)) if text.starts_with("NOSESSION ") => {
+                return Err(Failure::Failed(
+                    "the import was discarded, or another has taken its place".to_owned(),
+                ));
+            }
             Some(Value::Error(_)) | None => &[],
             Some(other) => return Err(unexpected(other)),
         };

@@ -93,7 +93,7 @@ fn check_limits(
     keys: &[&[u8]],
     limits: &Limits,
 ) -> Result<(), String> {
-    let Limits { databases, argument_bytes } = *limits;
+    let Limits { databases, argument_bytes, .. } = *limits;
     if database >= databases {
         return Err(format!(
             "it is in database {database}, but the cluster has only {databases} databases; raise limits.databases"

@@ -1,27 +1,45 @@
-//! The cluster that receives the data: its limits, and whether it is empty.
+//! The cluster that receives the data, and its limits.
 
 use adapter::command::arg::MAX_STRING;
 use adapter::keyspace::MAX_DATABASES;
+use adapter::usage::Usage;
+use conf::{ClusterConfig, options};
 use indicatif::HumanBytes;
 
 use super::super::failure::Failure;
 use super::connection::{ask, unexpected};
 use crate::resp::client::{Client, Endpoints, Value};
 
-/// What a cluster accepts. The default is what any cluster could be configured to accept.
+/// The options that are read from the cluster.
+const OPTIONS: [&str; 5] = [
+    "limits.max_data_bytes",
+    "limits.max_bulk_bytes",
+    "limits.query_buffer_bytes",
+    "limits.command_memory",
+    "limits.command_work",
+];
+
+/// What a cluster accepts. The default is that of a cluster with default options and all databases.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) databases: u8,
     pub(super) argument_bytes: u64,
+    pub(super) transaction_bytes: u64,
+    /// The limits of one command or transaction.
+    pub(super) command: Usage,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { databases: MAX_DATABASES, argument_bytes: MAX_STRING }
+        Self {
+            databases: MAX_DATABASES,
+            argument_bytes: MAX_STRING,
+            transaction_bytes: ClusterConfig::default().limits.query_buffer_bytes as u64,
+            command: Usage::IMPLIED_LIMITS,
+        }
     }
 }
 
-/// A cluster that was empty when it was inspected.
 pub(super) struct Target {
     pub(super) cluster: Endpoints,
     pub(super) limits: Limits,
@@ -30,7 +48,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Reads the cluster's limits. Those that the user lacks permission to read are assumed to be at their maximum.
+    /// Reads the cluster's limits. Those that the user lacks permission to read are assumed to have their defaults.
     pub(super) fn inspect(cluster: Endpoints) -> Result<Self, Failure> {
         let mut client = Client::new(cluster.clone());
         let mut limits = Limits { databases: 1, ..Limits::default() };
@@ -42,34 +60,33 @@ impl Target {
                 _ => limits.databases += 1,
             }
         }
-        let mut config = |name| {
-            client.call(&["CONFIG", "GET", name]).map(|reply| reply.items().get(1)?.text().parse().ok())
-        };
-        let data_bytes = config("maxmemory")?.filter(|bytes| *bytes > 0);
-        limits.argument_bytes = config("proto-max-bulk-len")?.unwrap_or(MAX_STRING);
-        Ok(Self { cluster, limits, data_bytes })
+        let mut config = ClusterConfig::default();
+        for name in OPTIONS {
+            let reply = client.call(&["CONFIG", "GET", name])?;
+            if let Some((option, value)) = options::by_name(name).zip(reply.items().get(1)) {
+                (option.set)(&mut config, &value.text()).map_err(Failure::because(name))?;
+            }
+        }
+        let theirs = config.limits;
+        limits.argument_bytes = theirs.max_bulk_bytes as u64;
+        limits.transaction_bytes = theirs.query_buffer_bytes as u64;
+        limits.command = Usage::new(theirs.command_memory, theirs.command_work, u64::MAX);
+        Ok(Self { cluster, limits, data_bytes: Some(theirs.max_data_bytes).filter(|bytes| *bytes > 0) })
     }
 
-    /// The number of keys in each database.
-    pub(super) fn sizes(&self) -> Result<Vec<u64>, Failure> {
+    /// The number of keys in all databases.
+    pub(super) fn keys(&self) -> Result<u64, Failure> {
         let size = |database: u8| [vec!["SELECT".into(), database.to_string().into()], vec!["DBSIZE".into()]];
         let calls: Vec<_> = (0..self.limits.databases).flat_map(size).collect();
         let replies = ask(&mut Client::new(self.cluster.clone()), &calls)?;
         let number = |reply: &Value| reply.integer().map(i64::unsigned_abs).ok_or_else(|| unexpected(reply));
-        replies.iter().skip(1).step_by(2).map(number).collect()
+        replies.iter().skip(1).step_by(2).map(number).sum()
     }
 
-    pub(super) fn check_empty(&self) -> Result<(), Failure> {
-        let not_empty = |what: String, command: &str| {
-            Err(Failure::Failed(format!("the cluster is not empty: {what}; {command} removes them")))
-        };
-        if let Some((database, size)) = self.sizes()?.into_iter().enumerate().find(|(_, size)| *size > 0) {
-            return not_empty(format!("database {database} has {size} keys"), "FLUSHALL");
-        }
-        match &ask(&mut Client::new(self.cluster.clone()), &[vec!["FUNCTION".into(), "LIST".into()]])?[0] {
-            Value::Array(libraries) if libraries.is_empty() => Ok(()),
-            _ => not_empty("it has function libraries".to_owned(), "FUNCTION FLUSH"),
-        }
+    /// Fails if the cluster refuses writes, by deleting a key that does not exist.
+    pub(super) fn check_writable(&self) -> Result<(), Failure> {
+        let missing = format!("import:{:032x}", rand::random::<u128>());
+        ask(&mut Client::new(self.cluster.clone()), &[vec!["DEL".into(), missing.into()]]).map(drop)
     }
 
     /// Only a warning, because the stored size cannot be known beforehand.

@@ -6,6 +6,7 @@
 //! | [`saving`] | SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE |
 //! | [`role`] | ROLE, FAILOVER, RAFT.TIMEOUT_NOW |
 //! | [`replicaof`] | REPLICAOF, RAFT.FOLLOW |
+//! | [`import`] | RAFT.IMPORT |
 //! | [`shutdown`] | SHUTDOWN |
 //! | [`debug`], [`raft_debug`] | DEBUG, RAFT.DEBUG |
 //! | [`lolwut`] | LOLWUT |
@@ -13,6 +14,7 @@
 
 mod debug;
 mod help;
+mod import;
 mod latency;
 mod lolwut;
 mod memory;
@@ -56,6 +58,7 @@ pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]])
         (None, "failover") => role::fail_over(context, args).await,
         (None, "replicaof" | "slaveof") => replicaof::replicaof(context.shared, args).await,
         (None, "raft.follow") => replicaof::follow(context.shared, args).await,
+        (None, "raft.import") => import::run(context.shared, args).await,
         (None, "raft.timeout_now") => role::lead(context).await,
         (None, "replconf") => return handshake::replconf(context, args),
         (None, "psync" | "sync") => return handshake::sync(context, args).await,

@@ -9,7 +9,7 @@ use adapter::{CommandBuffer, Reply, Stop};
 use conf::Consistency;
 use raft::ReadError;
 
-use crate::follow::password;
+use crate::follow::{origins, password};
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
@@ -99,6 +99,11 @@ async fn start(
         .ok_or(Stop::text("ERR the password cannot be encrypted"))?;
     let cluster_id = shared.handle.status().cluster_id;
     let setup = Setup { cluster_id, user: user.to_owned(), sealed_password, tls };
+    if let Some([one, other]) = origins::duplicates(shared.config.load_full(), &setup, &addresses).await {
+        return Err(Stop::say(format!(
+            "ERR {one} and {other} have the same data; name only one node of each replication group"
+        )));
+    }
     let op = match selection {
         Some(selection) => Op::StartSelected(setup, addresses.clone(), selection),
         None => Op::Start(setup, addresses.clone()),
@@ -142,7 +147,7 @@ async fn take_over(shared: &Shared) -> Outcome<Reply> {
     if let Some(state) = follow::read(shared.handle.adapter()).await? {
         commit(shared, Op::End).await?;
         if state.is_partial {
-            tracing::warn!("the full synchronization was not complete, so its data is discarded");
+            tracing::warn!("the full synchronization was not complete, so the data from before it is used");
         }
         tracing::info!("the cluster has taken over and accepts writes");
     }
@@ -154,7 +159,7 @@ async fn commit(shared: &Shared, op: Op) -> Outcome<()> {
 }
 
 /// Commits a command and waits until this node has applied it, so that the next `INFO` shows it.
-async fn propose(shared: &Shared, command: CommandBuffer) -> Outcome<()> {
+pub(super) async fn propose(shared: &Shared, command: CommandBuffer) -> Outcome<()> {
     let committed = shared.handle.propose(command).await.map_err(|error| error.stop())?;
     if let Some(Reply::Error(text)) = committed.replies.into_iter().next() {
         return Err(Stop::Error(text));

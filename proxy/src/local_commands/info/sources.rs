@@ -10,9 +10,10 @@ pub(super) async fn state(shared: &Shared) -> Option<State> {
     follow::read(shared.handle.adapter()).await.ok().flatten()
 }
 
-/// Whether a full synchronization keeps clients from reading.
+/// Whether a full synchronization or an import keeps clients from reading.
 pub(super) async fn is_loading(shared: &Shared) -> bool {
     state(shared).await.is_some_and(|state| state.is_partial)
+        || follow::is_importing(shared.handle.adapter()).await
 }
 
 /// The link to the first source, under the names that a Redis replica uses.

@@ -4,6 +4,7 @@ mod by_type;
 mod data;
 mod drill;
 mod migrate;
+mod old_copy;
 mod replicaof;
 
 use std::fs::{self, File};

@@ -16,13 +16,13 @@ use tests::{contents, ports};
 use super::{READONLY, assert_has, await_drained, await_state, data, info};
 
 /// Retries a command after transient errors, since the leader may change at any time.
-fn settled(node: &mut Client, line: &str) -> String {
+pub(super) fn settled(node: &mut Client, line: &str) -> String {
     let is_final =
         |reply: &String| !["-TIMEOUT", "-CLUSTERDOWN", "-LOADING"].iter().any(|code| reply.starts_with(code));
     wait_for_some(line, || Some(node.ask(line)).filter(is_final))
 }
 
-fn follow(node: &mut Client, port: u16) {
+pub(super) fn follow(node: &mut Client, port: u16) {
     assert_eq!(settled(node, &format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
 }
 
@@ -329,12 +329,12 @@ fn nodes_with_the_same_data_are_not_followed_together() {
     let (source, solo) = (Cluster::start(&[Embedded; 3]), Solo::start(&[]));
     let (mut node, ports) = (solo.client(), source.ports());
     let all = ports.iter().map(|port| format!("127.0.0.1 {port}")).collect::<Vec<_>>().join(" ");
-    node.check(&[(&format!("RAFT.FOLLOW SOURCES {all}"), "+OK")]);
-    wait_for("two links to stop", || {
-        node.ask("INFO replication").matches("it has the same data as").count() == 2
-    });
-    assert_has(&node.ask("RAFT.STATUS CONDITIONS"), &["source-down"]);
-    assert_has(&node.ask("DBSIZE"), &["-LOADING"]);
+    // Only a member knows the id of its cluster.
+    (0..3)
+        .for_each(|index| source.wait_for_status(index, "a member", |status| !status.cluster_id.is_empty()));
+    let refusal = format!("-ERR 127.0.0.1:{} and 127.0.0.1:{} have the same data", ports[0], ports[1]);
+    assert_has(&node.ask(&format!("RAFT.FOLLOW SOURCES {all}")), &[&refusal]);
+    node.check(&[("INCR ready", ":2")]);
 
     node.check(&[(&format!("RAFT.FOLLOW SOURCES 127.0.0.1 {}", ports[0]), "+OK")]);
     await_state(&mut node, "streaming");
@@ -355,10 +355,39 @@ fn a_primary_and_its_replica_are_not_followed_together() {
     let (mut node, mut second) = (solo.client(), replica.client());
     second.check(&[(&format!("REPLICAOF 127.0.0.1 {}", primary.port), "+OK")]);
     wait_for("the replica", || info(&mut second, "master_link_status") == "up");
-    node.check(&[(
-        &format!("RAFT.FOLLOW SOURCES 127.0.0.1 {} 127.0.0.1 {}", primary.port, replica.port),
-        "+OK",
-    )]);
+    let both = format!("SOURCES 127.0.0.1 {} 127.0.0.1 {}", primary.port, replica.port);
+    assert_has(&node.ask(&format!("RAFT.FOLLOW {both}")), &["-ERR", "have the same data"]);
+
+    // A user without INFO shows the replication id only to the leader.
+    for stock in [&primary, &replica] {
+        stock.client().check(&[("ACL SETUSER mover on >secret +psync +replconf", "+OK")]);
+    }
+    node.check(&[(&format!("RAFT.FOLLOW AUTH mover secret {both}"), "+OK")]);
     wait_for("a link to stop", || node.ask("INFO replication").contains("it has the same data as"));
-    assert_has(&node.ask("DBSIZE"), &["-LOADING"]);
+    assert_has(&node.ask("RAFT.STATUS CONDITIONS"), &["source-down"]);
+    node.check(&[("REPLICAOF NO ONE", "+OK"), ("GET ready", "\"1\"")]);
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn a_command_over_a_limit_stops_following_until_the_limit_is_raised() {
+    let stock = Stock::start(Flavor::Redis7, &["--repl-diskless-sync-delay", "0"]);
+    let mut cluster = Cluster::start_with(&[Embedded], &[("limits.command_work", "100000")]);
+    cluster.wait_for_newest_version();
+    let (mut node, mut source) = (cluster.client(0), stock.client());
+    follow(&mut node, stock.port);
+    await_drained(&mut source, &mut node);
+    data::run(&mut source, &["INCR n", "SETRANGE large 30000000 x", "INCR n"].map(str::to_owned));
+    wait_for("the condition", || {
+        let conditions = node.ask("RAFT.STATUS CONDITIONS");
+        ["source-down", "SETRANGE", "limits.command_work"].iter().all(|part| conditions.contains(part))
+    });
+    assert_eq!(settled(&mut node, "MGET n large"), r#"["1", nil]"#);
+
+    cluster.stop(0);
+    cluster.nodes[0].set("limits.command_work", "1000000");
+    cluster.launch_all();
+    let mut node = cluster.client(0);
+    await_drained(&mut source, &mut node);
+    assert_eq!([settled(&mut node, "GET n"), settled(&mut node, "STRLEN large")], ["\"2\"", ":30000001"]);
 }

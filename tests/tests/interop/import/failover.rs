@@ -22,14 +22,14 @@ use super::command_to;
 const ROUNDS: usize = 4000;
 
 /// An AOF in which a lost, repeated or reordered command shows.
-fn counting_aof(directory: &Path) -> PathBuf {
+pub(super) fn counting_aof(directory: &Path, rounds: usize) -> PathBuf {
     let mut aof = Vec::new();
-    for round in (0..ROUNDS).map(|round| round.to_string()) {
+    for round in (0..rounds).map(|round| round.to_string()) {
         aof.extend(encode(&[b"INCR", b"counter"]));
         aof.extend(encode(&[b"RPUSH", b"rounds", round.as_bytes()]));
     }
     // These batches share no key, so several are in flight.
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         aof.extend(encode(&[b"APPEND", format!("key:{round}").as_bytes(), b"x"]));
     }
     let path = directory.join("appendonly.aof");
@@ -39,7 +39,7 @@ fn counting_aof(directory: &Path) -> PathBuf {
 
 /// Relays connections to a node, but withholds the results of the third transaction and all later ones. For each, it
 /// hands over the client's socket. Returns its port.
-fn relay(node: u16, withheld: mpsc::Sender<TcpStream>) -> u16 {
+pub(super) fn relay(node: u16, withheld: mpsc::Sender<TcpStream>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (port, transactions) = (listener.local_addr().unwrap().port(), Arc::new(AtomicUsize::new(0)));
     thread::spawn(move || {
@@ -79,7 +79,8 @@ fn killing_the_leader_loses_and_repeats_nothing() {
         cluster.members(leader).is_some_and(|members| members.iter().all(|member| !member.resp.is_empty()))
     });
     let (sender, withheld) = mpsc::channel();
-    let mut import = command_to(&counting_aof(cluster.dir()), relay(cluster.nodes[leader].port, sender));
+    let mut import =
+        command_to(&counting_aof(cluster.dir(), ROUNDS), relay(cluster.nodes[leader].port, sender));
     let import = import.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 
     // A transaction is committed, and its reply is lost along with the only node on the importer's command line.
@@ -111,7 +112,7 @@ fn an_import_uses_tls_and_a_password_and_follows_redirects() {
     certificates.issue("client", None);
     cluster.launch_all();
     let follower = cluster.nodes[(cluster.leader() + 1) % 3].port;
-    let mut import = command_to(&counting_aof(cluster.dir()), follower);
+    let mut import = command_to(&counting_aof(cluster.dir(), ROUNDS), follower);
     for (option, file) in [("--cacert", "ca"), ("--cert", "client"), ("--key", "client-key")] {
         import.arg(option).arg(certificates.file(file));
     }

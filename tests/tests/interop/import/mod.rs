@@ -4,6 +4,7 @@ mod aof;
 mod benchmark;
 mod data;
 mod failover;
+mod interrupted;
 mod old_formats;
 mod other_servers;
 mod packaging;

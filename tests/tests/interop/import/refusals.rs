@@ -105,11 +105,38 @@ fn the_target_must_be_an_empty_cluster() {
     ours.call_ok(&[b"FUNCTION", b"LOAD", b"#!lua name=l\nredis.register_function('f', function() end)"]);
     refusal(command_to(&path, node.port), "not empty: it has function libraries");
     assert_eq!(contents::of(node.port).keys(), 0);
+}
 
-    // This AOF's type conflict is detected only when it is executed.
-    empty(ours);
-    fs::write(&path, aof(&["LPUSH good x"])).unwrap();
-    refusal(command_to(&path, node.port), "LPUSH of key \"good\": WRONGTYPE");
-    empty(ours);
-    refusal(command_to(&path, node.port), "The import is incomplete");
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn a_dry_run_finds_what_only_running_the_commands_shows() {
+    let node = empty_node(&[("limits.command_work", "100000")]);
+    let (ours, file) = (&mut node.client(), tempfile::NamedTempFile::new().unwrap());
+    run(ours, "ACL SETUSER importer on >secret ~* +@all -sadd");
+    let import = |flags: &[&str]| {
+        let mut command = command_to(file.path(), node.port);
+        command.args(["--user", "importer"]).args(flags).env("RAFT_PROXY_LISTEN_PASSWORD", "secret");
+        command
+    };
+    for (line, cause) in [
+        ("LPUSH good x", "LPUSH of key \"good\": WRONGTYPE"),
+        ("RENAME missing other", "RENAME of key \"missing\": ERR no such key"),
+        (
+            "SETRANGE large 30000000 x",
+            "SETRANGE of key \"large\": ERR command needs more work than limits.command_work",
+        ),
+        ("SADD s m", "SADD of key \"s\": NOPERM"),
+    ] {
+        fs::write(&file, aof(&[line])).unwrap();
+        refusal(import(&["--dry-run"]), cause);
+        ours.check(&[("DBSIZE", ":0")]);
+        refusal(import(&[]), cause);
+        assert!(ours.ask("GET good").starts_with("-LOADING"));
+        ours.check(&[("RAFT.IMPORT DISCARD", "+OK"), ("DBSIZE", ":0")]);
+    }
+    fs::write(&file, b"REDIS0003\0\x01k\x01v\xff").unwrap();
+    run(ours, "RAFT.CLUSTER READONLY ON");
+    for flags in [&[][..], &["--dry-run"], &["--overwrite"], &["--overwrite", "--dry-run"]] {
+        refusal(import(flags), "READONLY");
+    }
 }

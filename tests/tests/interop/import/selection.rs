@@ -136,6 +136,25 @@ fn selected_keys_are_overwritten_in_a_cluster_that_is_in_use() {
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
+fn a_key_is_overwritten_as_a_whole_or_not_at_all() {
+    let (node, server) =
+        (empty_node(&[("limits.command_memory", "4MiB")]), Stock::start(Flavor::Redis7, &[]));
+    run(&mut node.client(), "MSET list old other old");
+    let overwrite = |elements: usize| {
+        let mut source = server.client();
+        run(&mut source, "DEL list; SET other new");
+        source.call_ok(&[vec![&b"RPUSH"[..], b"list"], vec![&b"x"[..]; elements]].concat());
+        with(&save(&server), &node, "--overwrite")
+    };
+    // Either list has more arguments than a batch.
+    refusal(overwrite(40_000), "limits.command_memory");
+    node.client().check(&[("MGET list other", r#"["old", "old"]"#)]);
+    succeeded(overwrite(20_000).output().unwrap());
+    node.client().check(&[("LLEN list", ":20000"), ("GET other", "\"new\"")]);
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
 fn unknown_commands_of_an_aof_are_skipped_with_a_report() {
     let (node, file) = (empty_node(&[]), tempfile::NamedTempFile::new().unwrap());
     let lines = [

@@ -1,4 +1,4 @@
-//! Following other servers (`REPLICAOF`): the replicated state, and the internal commands that change it.
+//! Following other servers (`REPLICAOF`) and importing: the replicated state, and the internal commands that change it.
 //!
 //! The leader holds the connections. It proposes what it receives as [`Op`]s, each conditional on a source's token and
 //! position, so a repeated or late proposal does nothing. The position advances in the same command as the data.
@@ -10,6 +10,8 @@
 //! | `raft.readonly 0\|1` | refuses writes without a source |
 //! | `raft.replacekey …` | corrects a key of the copy |
 
+mod import;
+mod old_copy;
 mod op;
 mod read_only;
 mod replace;
@@ -18,6 +20,9 @@ mod state;
 
 pub use adapter_api::version::WITH_REPLICAOF as VERSION;
 use bytes::Bytes;
+pub(super) use import::run_in_session;
+pub use import::{IMPORTING, ImportStep, is_importing};
+pub(super) use old_copy::sizes_without_old_copy;
 pub use op::{Change, Op, Steps, Verdict};
 pub use read_only::{is_read_only, set_read_only};
 pub use replace::replacement;
@@ -83,7 +88,10 @@ pub(super) fn admit_read(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
         Handler::Nested(_) => spec.group == Group::Scripting,
         Handler::Write(_) | Handler::Front => false,
     };
-    if reads { Err(LOADING) } else { Ok(()) }
+    if !reads {
+        return Ok(());
+    }
+    Err(if import::is_unfinished(keyspace)? { Stop::text(IMPORTING) } else { LOADING })
 }
 
 /// Intercepts client writes while the cluster is a read-only replica. Returns `None` if the command may run.
@@ -99,7 +107,10 @@ pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<O
         acl::CHANGE => Ok(None),
         // The read that found the expired key must still succeed.
         generic::EXPIRE_DUE => Ok(Some(Reply::Integer(0))),
-        _ => Err(READONLY),
+        _ if !import::is_unfinished(keyspace)? => Err(READONLY),
+        // The next import needs sessions.
+        _ if spec.group == Group::Sessions => Ok(None),
+        _ => Err(Stop::text(IMPORTING)),
     }
 }
 

@@ -1,24 +1,28 @@
 //! Operations on the `REPLICAOF` state: their log encoding and how they are applied.
 
-use adapter_api::error::Outcome;
+use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{KeyspaceMut, SHARED_STATE};
+use adapter_api::version::{WITH_KEPT_COPY, WITH_METERED_SOURCES};
 use adapter_api::{CommandBuffer, Reply};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::replay::{self, Halt};
-use super::state::{Link, Phase, Setup, Source, State};
-use super::{CHANGE, MALFORMED, decode, encode};
+use super::state::{Link, Phase, Setup, Source, State, members};
+use super::{CHANGE, IMPORTING, ImportStep, MALFORMED, decode, encode, import, old_copy};
 use crate::command::random::SeededRng;
 use crate::command::selection::Selection;
 use crate::command::{Call, ReadBudget, adoption};
 
+/// A sorted set with the origin of each source that has claimed one, and its index as the score.
+const ORIGINS: &[u8] = b"source origins";
+
 /// An operation on the `REPLICAOF` state. The log encodes variants by index, so their order is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
-    /// Follows these servers, with the current selection. The data stays until one of them begins a full synchronization.
+    /// Follows these servers, with the current selection. The data stays until a full synchronization is complete.
     Start(Setup, Vec<(String, u16)>),
-    /// Stops following and makes the cluster writable. An incomplete copy is discarded.
+    /// Stops following and makes the cluster writable. An incomplete copy gives way to the one before it.
     End,
     /// Changes a source, if it still has `token`, and gives it the token `next`.
     Change {
@@ -42,6 +46,8 @@ pub enum Op {
     },
     /// Like `Start`, for a selection of the keys. From cluster version 6.
     StartSelected(Setup, Vec<(String, u16)>, Selection),
+    /// A step of an import. From cluster version 8.
+    Import(ImportStep),
 }
 
 /// A change to the state of one source.
@@ -55,6 +61,8 @@ pub enum Change {
     Loaded(u64, u8),
     /// The stream continues after this offset, under this replication id.
     Resume(u64, String),
+    /// The source has the data with this id. It is stopped if another has the same. From cluster version 8.
+    Claim(String),
 }
 
 /// The result of an [`Op`].
@@ -66,12 +74,16 @@ pub enum Verdict {
     Early = 1,
     /// The source's state is no longer the one that the proposer knows.
     Stale = 2,
+    /// The first steps have filled the entry. The same proposal applies the others.
+    Unfinished = 3,
 }
 
 impl Verdict {
     /// Parses the reply to an op. Returns `None` for an error.
     pub fn of(reply: &Reply) -> Option<Self> {
-        [Self::Applied, Self::Early, Self::Stale].into_iter().find(|it| *reply == Reply::Integer(*it as i64))
+        [Self::Applied, Self::Early, Self::Stale, Self::Unfinished]
+            .into_iter()
+            .find(|it| *reply == Reply::Integer(*it as i64))
     }
 }
 
@@ -146,28 +158,39 @@ impl Steps {
 }
 
 /// `raft.source op [step …]`
-pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) -> Outcome<Reply> {
+pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let before = State::read(keyspace)?;
     let mut state = before.clone().unwrap_or_default();
     let mut tokens = (0..).map(|number| SeededRng::call_seed(!call.seed, number));
+    let version = keyspace.cluster_version();
     let verdict = match decode(call.arg(1))? {
+        Op::Import(_) | Op::Change { change: Change::Claim(_), .. } if version < WITH_KEPT_COPY => {
+            return Err(MALFORMED);
+        }
+        Op::Import(step) => import::run(keyspace, step).map(|()| Verdict::Applied)?,
+        Op::Start(..) | Op::StartSelected(..) | Op::End if import::is_unfinished(keyspace)? => {
+            return Err(Stop::text(IMPORTING));
+        }
         Op::Start(..) | Op::StartSelected(..) if keyspace.is_loading()? => return Err(adoption::LOADING),
         Op::Start(_, addresses) | Op::StartSelected(_, addresses, _) if addresses.is_empty() => {
             return Err(MALFORMED);
         }
-        Op::Start(setup, addresses) => start(&mut state, setup, addresses, &mut tokens),
+        Op::Start(setup, addresses) => start(keyspace, &mut state, setup, addresses, &mut tokens)?,
         Op::StartSelected(setup, addresses, selection) => {
             // Another selection needs a new copy.
             if state.selection != selection {
                 state.sources.clear();
                 state.selection = selection;
             }
-            start(&mut state, setup, addresses, &mut tokens)
+            start(keyspace, &mut state, setup, addresses, &mut tokens)?
         }
         Op::End => {
-            if state.is_partial {
-                replay::flush(keyspace)?;
+            match state.is_partial {
+                true if version < WITH_KEPT_COPY => replay::flush(keyspace)?,
+                true => old_copy::restore(keyspace)?,
+                false => {}
             }
+            drop_claims(keyspace, |_| true)?;
             State::remove(keyspace)?;
             return Ok(Reply::Integer(Verdict::Applied as i64));
         }
@@ -177,9 +200,15 @@ pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut R
             _ => Verdict::Stale,
         },
         Op::Apply { source, token, from } => match state.sources.get(source) {
-            Some(found) if found.token == token && found.position > from => Verdict::Applied,
+            Some(found)
+                if found.token == token && found.position > from && version < WITH_METERED_SOURCES =>
+            {
+                Verdict::Applied
+            }
             Some(found) if found.token == token && found.position < from => Verdict::Early,
-            Some(found) if found.token == token => apply(keyspace, &mut state, source, call, &mut tokens)?,
+            Some(found) if found.token == token => {
+                apply(keyspace, &mut state, source, call, room, &mut tokens)?
+            }
             _ => Verdict::Stale,
         },
     };
@@ -191,7 +220,13 @@ pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut R
 
 type Tokens<'a> = &'a mut dyn Iterator<Item = u64>;
 
-fn start(state: &mut State, setup: Setup, addresses: Vec<(String, u16)>, tokens: Tokens<'_>) -> Verdict {
+fn start(
+    keyspace: &mut dyn KeyspaceMut,
+    state: &mut State,
+    setup: Setup,
+    addresses: Vec<(String, u16)>,
+    tokens: Tokens<'_>,
+) -> Outcome<Verdict> {
     // With the same number of sources, keep the positions: a promoted replica of the old source continues its history.
     if state.sources.len() != addresses.len() {
         state.sources = vec![Source::default(); addresses.len()];
@@ -202,7 +237,33 @@ fn start(state: &mut State, setup: Setup, addresses: Vec<(String, u16)>, tokens:
         }
     }
     state.setup = setup;
-    Verdict::Applied
+    // A source that connects again claims its origin again.
+    drop_claims(keyspace, |index| state.sources.get(index).is_none_or(|source| source.link != Link::Up))?;
+    Ok(Verdict::Applied)
+}
+
+fn drop_claims(keyspace: &mut dyn KeyspaceMut, is_dropped: impl Fn(usize) -> bool) -> Outcome<()> {
+    for (origin, _) in
+        members(keyspace, ORIGINS)?.into_iter().filter(|(_, index)| is_dropped(*index as usize))
+    {
+        keyspace.zset_remove(ORIGINS, &origin)?;
+    }
+    Ok(())
+}
+
+/// Records the origin of a source. Returns another source that has it already, whose writes would be applied twice.
+fn claim(keyspace: &mut dyn KeyspaceMut, index: usize, origin: &[u8]) -> Outcome<Option<usize>> {
+    drop_claims(keyspace, |owner| owner == index)?;
+    let owner = keyspace.zset_score(ORIGINS, origin)?;
+    if owner.is_none() {
+        keyspace.zset_put(ORIGINS, origin, index as f64)?;
+    }
+    Ok(owner.map(|owner| owner as usize))
+}
+
+fn stop(source: &mut Source, reason: String, tokens: Tokens<'_>) -> Verdict {
+    (source.link, source.token) = (Link::Stopped(reason), tokens.next().unwrap_or_default());
+    Verdict::Stale
 }
 
 fn update(
@@ -226,14 +287,32 @@ fn update(
         Change::Loaded(position, database) => Source { phase: Phase::Streaming, position, database, ..old },
         Change::Resume(offset, _) if old.offset() != Some(offset) => return Ok(Verdict::Stale),
         Change::Resume(_, replication_id) => Source { link: Link::Up, replication_id, ..old },
+        Change::Claim(origin) => match claim(keyspace, index, origin.as_bytes())? {
+            Some(owner) => {
+                let other = state.sources.get(owner).ok_or(MALFORMED)?.address();
+                let reason =
+                    format!("it has the same data as {other}; name only one node of each replication group");
+                return Ok(stop(&mut state.sources[index], reason, tokens));
+            }
+            None => old,
+        },
     };
-    state.is_partial &= state.sources.iter().any(|source| source.phase != Phase::Streaming);
+    if state.is_partial && state.sources.iter().all(|source| source.phase == Phase::Streaming) {
+        state.is_partial = false;
+        if keyspace.cluster_version() >= WITH_KEPT_COPY {
+            old_copy::release(keyspace)?;
+        }
+    }
     Ok(Verdict::Applied)
 }
 
-/// Flushes the data. Keys do not record their source, so all sources have to synchronize again.
+/// Begins an empty copy. Keys do not record their source, so all sources have to synchronize again.
 fn restart(keyspace: &mut dyn KeyspaceMut, state: &mut State, tokens: Tokens<'_>) -> Outcome<()> {
-    replay::flush(keyspace)?;
+    if keyspace.cluster_version() < WITH_KEPT_COPY {
+        replay::flush(keyspace)?;
+    } else {
+        old_copy::set_aside(keyspace)?;
+    }
     state.is_partial = true;
     let started = state.sources.iter_mut().filter(|source| source.phase != Phase::Waiting);
     for (source, token) in started.zip(tokens) {
@@ -247,16 +326,15 @@ fn apply(
     state: &mut State,
     index: usize,
     call: &Call<'_>,
+    room: &mut ReadBudget,
     tokens: Tokens<'_>,
 ) -> Outcome<Verdict> {
     let is_shard = state.sources.len() > 1;
     let source = &mut state.sources[index];
-    match replay::run(keyspace, source, is_shard, call.from(2), call.seed)? {
-        None => return Ok(Verdict::Applied),
-        Some(Halt::Failed(reason)) => {
-            (source.link, source.token) = (Link::Stopped(reason), tokens.next().unwrap_or_default());
-        }
-        Some(Halt::ShardFlushed) => restart(keyspace, state, tokens)?,
+    match replay::run(keyspace, source, is_shard, call, room)? {
+        None => Ok(Verdict::Applied),
+        Some(Halt::EntryFull) => Ok(Verdict::Unfinished),
+        Some(Halt::Failed(reason)) => Ok(stop(source, reason, tokens)),
+        Some(Halt::ShardFlushed) => restart(keyspace, state, tokens).map(|()| Verdict::Stale),
     }
-    Ok(Verdict::Stale)
 }

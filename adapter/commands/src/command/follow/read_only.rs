@@ -7,7 +7,8 @@ use adapter_api::keyspace::{KeyspaceMut, SHARED_STATE};
 use adapter_api::{Adapter, Reply};
 use bytes::Bytes;
 
-use super::State;
+use super::state::set_following;
+use super::{IMPORTING, State, import};
 use crate::command::{Call, ReadBudget, adoption};
 
 pub(super) const NAME: &str = "raft.readonly";
@@ -29,12 +30,14 @@ pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut R
     if keyspace.is_loading()? {
         return Err(adoption::LOADING);
     }
+    if import::is_unfinished(keyspace)? {
+        return Err(Stop::text(IMPORTING));
+    }
     if State::read(keyspace)?.is_some() {
         return Err(Stop::text("ERR the cluster follows another server; REPLICAOF NO ONE ends that"));
     }
     if call.arg(1) == b"1" {
-        keyspace.zset_put(following::KEY, b"", f64::from(Following::Yes as u8))?;
-        keyspace.note_following(Following::Yes);
+        set_following(keyspace, Following::Yes)?;
     } else {
         State::remove(keyspace)?;
     }

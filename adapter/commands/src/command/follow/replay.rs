@@ -2,15 +2,16 @@
 
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::keyspace::{KeyspaceMut, MAX_DATABASES, Replay, SHARED_STATE};
+use adapter_api::keyspace::{Following, KeyspaceMut, MAX_DATABASES, Replay, SHARED_STATE};
 use adapter_api::reserved::RESERVED;
-use adapter_api::version::WITH_REPLICAOF;
+use adapter_api::version::{WITH_METERED_SOURCES, WITH_REPLICAOF};
 
 use super::op::Head;
 use super::state::Source;
-use super::{MALFORMED, decode};
+use super::{MALFORMED, decode, old_copy};
+use crate::command::meter::Budget;
 use crate::command::random::SeededRng;
-use crate::command::{self, Flags, Handler, ReadBudget, Spec, arg};
+use crate::command::{self, Call, Flags, Handler, ReadBudget, Spec, arg};
 
 /// The maximum characters of a command name or error that a failure reason quotes.
 const QUOTED: usize = 200;
@@ -21,6 +22,8 @@ pub(super) enum Halt {
     Failed(String),
     /// One of several sources has flushed its keys.
     ShardFlushed,
+    /// The steps so far have used as much as one entry may.
+    EntryFull,
 }
 
 /// Resolves a command from a source, or returns the reason why it cannot be replayed.
@@ -45,52 +48,94 @@ fn unknown(name: &[u8]) -> String {
     format!("unknown command '{}'", quoted(name))
 }
 
-/// Runs steps, and advances the source after each whole command or transaction.
+/// Runs the steps after the source's position, and advances it after each whole command or transaction.
 pub(super) fn run(
     keyspace: &mut dyn KeyspaceMut,
     source: &mut Source,
     is_shard: bool,
-    args: &[&[u8]],
-    seed: u64,
+    call: &Call<'_>,
+    room: &mut ReadBudget,
 ) -> Outcome<Option<Halt>> {
-    let steps = parse(args)?;
+    let mut steps = parse(call.from(2), call.seed)?;
+    let is_metered = keyspace.cluster_version() >= WITH_METERED_SOURCES;
+    let is_applied =
+        |step: &Step<'_, '_>| is_metered && step.head.end.is_some_and(|end| end <= source.position);
+    steps.drain(..steps.iter().rposition(is_applied).map_or(0, |last| last + 1));
+    if keyspace.following()? == Following::Loading {
+        match old_copy::make_room(keyspace, steps.iter().map(|step| (step.head.database, step.args))) {
+            Err(Stop::Error(reason)) => return Ok(Some(Halt::Failed(reason.into_owned()))),
+            outcome => outcome?,
+        }
+    }
     replaying(keyspace, |keyspace| {
-        let (mut is_pending, mut is_marked) = (false, false);
-        for ((head, args), number) in steps.into_iter().zip(0..) {
-            if head.end.is_none() && !std::mem::replace(&mut is_marked, true) {
-                keyspace.mark();
+        let (mut is_pending, mut halt) = (false, None);
+        for unit in steps.split_inclusive(|step| step.head.end.is_some()) {
+            if is_metered && room.metered.as_ref().is_some_and(Budget::fills_entry) {
+                halt = Some(Halt::EntryFull);
+                break;
             }
-            match run_step(keyspace, head.database, args, is_shard, SeededRng::call_seed(seed, number)) {
+            match run_unit(keyspace, unit, is_shard, is_metered.then_some(&mut *room)) {
                 // The later steps still run, to find out which values they are missing.
                 Err(Stop::Pending) => is_pending = true,
                 Err(stop) => return Err(stop),
-                Ok(Some(halt)) if !is_pending => {
-                    if is_marked {
-                        keyspace.undo();
-                    }
-                    return Ok(Some(halt));
-                }
+                Ok(Some(halt)) if !is_pending => return Ok(Some(halt)),
                 Ok(_) => {}
             }
-            if let Some(end) = head.end {
-                if std::mem::take(&mut is_marked) {
-                    keyspace.keep();
-                }
-                (source.position, source.database) = (end, head.database);
+            if let Some(Head { end: Some(end), database, .. }) = unit.last().map(|step| step.head) {
+                (source.position, source.database) = (end, database);
             }
         }
-        if is_pending { Err(Stop::Pending) } else { Ok(None) }
+        if is_pending { Err(Stop::Pending) } else { Ok(halt) }
     })
+}
+
+/// Runs a command or a transaction, within the limits of `room` if there is one. After a halt, it has changed nothing.
+fn run_unit(
+    keyspace: &mut dyn KeyspaceMut,
+    unit: &[Step<'_, '_>],
+    is_shard: bool,
+    mut room: Option<&mut ReadBudget>,
+) -> Outcome<Option<Halt>> {
+    let is_transaction = unit.iter().filter(|step| !step.args.is_empty()).count() > 1;
+    let earlier = room.as_mut().and_then(|room| Some(room.metered.as_mut()?.begin_part(is_transaction)));
+    if unit.len() > 1 {
+        keyspace.mark();
+    }
+    let mut outcome = Ok(None);
+    for step in unit {
+        match run_step(keyspace, step, is_shard, room.as_deref_mut().unwrap_or(&mut ReadBudget::default())) {
+            Ok(None) => {}
+            Err(Stop::Pending) => outcome = Err(Stop::Pending),
+            Err(stop) => return Err(stop),
+            Ok(halt) if outcome.is_ok() => {
+                outcome = Ok(halt);
+                break;
+            }
+            Ok(_) => {}
+        }
+    }
+    match outcome {
+        _ if unit.len() == 1 => {}
+        Ok(Some(_)) => keyspace.undo(),
+        _ => keyspace.keep(),
+    }
+    if let Some((budget, earlier)) = room.and_then(|room| room.metered.as_mut()).zip(earlier) {
+        budget.end_part(earlier);
+    }
+    outcome
 }
 
 /// Removes all keys and libraries.
 pub(super) fn flush(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
+    ["FUNCTION FLUSH", "FLUSHALL"].into_iter().try_for_each(|line| run_own(keyspace, 0, line))
+}
+
+/// Runs a command, given as words with spaces between them, that clients are refused now.
+pub(super) fn run_own(keyspace: &mut dyn KeyspaceMut, database: u8, line: &str) -> Outcome<()> {
+    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
     replaying(keyspace, |keyspace| {
         keyspace.set_replay(Some(Replay::Now));
-        for args in [&[&b"FUNCTION"[..], b"FLUSH"][..], &[b"FLUSHALL"]] {
-            command::run_in_entry(keyspace, Some(0), args, 0, &mut ReadBudget::default())?;
-        }
-        Ok(())
+        command::run_in_entry(keyspace, Some(database), &args, 0, &mut ReadBudget::default()).map(drop)
     })
 }
 
@@ -105,11 +150,15 @@ pub(super) fn replaying<T>(
     outcome
 }
 
-/// A step's head and its command.
-type Step<'a, 'b> = (Head, &'a [&'b [u8]]);
+/// A command of a source, which may be empty.
+struct Step<'a, 'b> {
+    head: Head,
+    args: &'a [&'b [u8]],
+    seed: u64,
+}
 
 /// Splits the arguments into steps, validating all before any runs.
-fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
+fn parse<'a, 'b>(mut rest: &'a [&'b [u8]], seed: u64) -> Outcome<Vec<Step<'a, 'b>>> {
     let mut steps = Vec::new();
     while let [head, tail @ ..] = rest {
         let head: Head = decode(head)?;
@@ -117,7 +166,7 @@ fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
         if head.database >= MAX_DATABASES && !args.is_empty() || tail.is_empty() && head.end.is_none() {
             return Err(MALFORMED);
         }
-        steps.push((head, args));
+        steps.push(Step { head, args, seed: SeededRng::call_seed(seed, steps.len() as u32) });
         rest = tail;
     }
     Ok(steps)
@@ -125,10 +174,9 @@ fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
 
 fn run_step(
     keyspace: &mut dyn KeyspaceMut,
-    database: u8,
-    args: &[&[u8]],
+    &Step { head, args, seed }: &Step<'_, '_>,
     is_shard: bool,
-    seed: u64,
+    room: &mut ReadBudget,
 ) -> Outcome<Option<Halt>> {
     if args.is_empty() {
         return Ok(None);
@@ -149,8 +197,7 @@ fn run_step(
         Err(reason) => return Ok(Some(Halt::Failed(reason))),
     };
     keyspace.set_replay(Some(if has_absolute_deadline(spec, args) { Replay::Epoch } else { Replay::Now }));
-    let reply = match command::run_in_entry(keyspace, Some(database), args, seed, &mut ReadBudget::default())
-    {
+    let reply = match command::run_in_entry(keyspace, Some(head.database), args, seed, room) {
         Err(Stop::Error(text)) => Reply::Error(text),
         outcome => outcome?,
     };

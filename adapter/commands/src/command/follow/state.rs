@@ -4,6 +4,7 @@
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Flow, Following, Keyspace, KeyspaceMut, Point, following};
+use adapter_api::usage::{DISK_EXCEEDED, MEMORY_EXCEEDED, WORK_EXCEEDED};
 use serde::{Deserialize, Serialize};
 
 use super::{MALFORMED, decode, encode};
@@ -37,7 +38,7 @@ pub struct State {
     pub setup: Setup,
     /// One server, or the primaries of a Redis Cluster.
     pub sources: Vec<Source>,
-    /// The data was flushed for a full synchronization that is not complete.
+    /// A full synchronization has begun, and is not complete.
     pub is_partial: bool,
     /// The keys that are followed. It is stored apart, so that the format of the rest is that of cluster version 5.
     #[serde(skip)]
@@ -87,7 +88,7 @@ pub enum Link {
     Up,
     /// The connection failed for this reason, and the leader retries.
     Down(String),
-    /// The source has sent something that cannot be applied. Only the operator resumes.
+    /// The source has sent something that cannot be applied. Only the operator resumes, or a higher limit.
     Stopped(String),
 }
 
@@ -103,6 +104,12 @@ impl Source {
         (self.phase == Phase::Streaming).then_some(self.position)
     }
 
+    /// Whether replication has stopped at a command that exceeds a limit.
+    pub fn is_over_limit(&self) -> bool {
+        let Link::Stopped(reason) = &self.link else { return false };
+        [MEMORY_EXCEEDED, WORK_EXCEEDED, DISK_EXCEEDED].iter().any(|error| reason.ends_with(error))
+    }
+
     /// Describes where and why replication stopped, if it did.
     pub fn stoppage(&self) -> Option<String> {
         let Link::Stopped(reason) = &self.link else { return None };
@@ -114,11 +121,30 @@ impl Source {
 }
 
 /// The members of [`POSITIONS`] for a source's position and database.
-fn members(index: usize) -> [String; 2] {
+fn position_members(index: usize) -> [String; 2] {
     [format!("{index} position"), format!("{index} database")]
 }
 
-fn only_member<T: serde::de::DeserializeOwned>(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<T>> {
+/// The members of a sorted set, with their scores.
+pub(super) fn members(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<(Vec<u8>, f64)>> {
+    let mut members = Vec::new();
+    keyspace.zset_visit(key, Point(0), &mut |_, member, score| {
+        members.push((member.to_vec(), score));
+        Flow::Continue(())
+    })?;
+    Ok(members)
+}
+
+pub(super) fn set_following(keyspace: &mut dyn KeyspaceMut, following: Following) -> Outcome<()> {
+    keyspace.zset_put(following::KEY, b"", f64::from(following as u8))?;
+    keyspace.note_following(following);
+    Ok(())
+}
+
+pub(super) fn only_member<T: serde::de::DeserializeOwned>(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+) -> Outcome<Option<T>> {
     let mut found = None;
     keyspace.zset_visit(key, Point(0), &mut |_, member, _| {
         found = Some(decode(member));
@@ -137,7 +163,7 @@ impl State {
         state.selection = only_member(keyspace, SELECTION)?.unwrap_or_default();
         for (index, source) in state.sources.iter_mut().enumerate() {
             let score = |member: &str| keyspace.zset_score(POSITIONS, member.as_bytes())?.ok_or(MALFORMED);
-            let [position, database] = members(index);
+            let [position, database] = position_members(index);
             (source.position, source.database) = (score(&position)? as u64, score(&database)? as u8);
         }
         Ok(Some(state))
@@ -153,12 +179,10 @@ impl State {
                 keyspace.remove(SELECTION)?;
                 keyspace.zset_put(SELECTION, &encode(&self.selection), 0.0)?;
             }
-            let following = if self.is_partial { Following::Loading } else { Following::Yes };
-            keyspace.zset_put(following::KEY, b"", f64::from(following as u8))?;
-            keyspace.note_following(following);
+            set_following(keyspace, if self.is_partial { Following::Loading } else { Following::Yes })?;
         }
         for (index, source) in self.sources.iter().enumerate() {
-            let [position, database] = members(index);
+            let [position, database] = position_members(index);
             // Offsets are far below 2^53.
             keyspace.zset_put(POSITIONS, position.as_bytes(), source.position as f64)?;
             keyspace.zset_put(POSITIONS, database.as_bytes(), source.database.into())?;

@@ -10,7 +10,9 @@ use adapter_api::usage::{MEMORY_EXCEEDED, Measured, Usage, WORK_EXCEEDED};
 use super::counters::Written;
 use super::writes::PAGE;
 use super::{Limited, Meter};
-use crate::command::{Call, Flags, Group, ReadFn, Spec, WriteFn, arg, legacy, long, transaction};
+use crate::command::{
+    Call, Flags, Group, ReadFn, Spec, WriteFn, arg, entry_budget, legacy, long, transaction,
+};
 
 /// Each element costs work in proportion to its key's length, so a command with a longer key is always metered.
 const MAX_UNMETERED_KEY: usize = 1024;
@@ -134,6 +136,24 @@ impl Budget {
         let mut written = self.written;
         written.has_flushed = false;
         Self { written, ..Self::new(limits) }
+    }
+
+    /// Gives the full limits to one of the commands or transactions that a command carries. Returns the usage so far, for
+    /// [`Self::end_part`].
+    pub(in crate::command) fn begin_part(&mut self, is_transaction: bool) -> Usage {
+        self.is_transaction = is_transaction;
+        std::mem::take(&mut self.used)
+    }
+
+    /// Adds the earlier usage again. The caller rolls back a part that has failed.
+    pub(in crate::command) fn end_part(&mut self, earlier: Usage) {
+        (self.is_transaction, self.refusal) = (false, None);
+        self.used = self.used.saturating_add(earlier);
+    }
+
+    /// Whether further parts must wait for another entry.
+    pub(in crate::command) fn fills_entry(&self) -> bool {
+        entry_budget::is_full(self.used, self.limits) || self.has_flushed()
     }
 
     /// The budget of a read outside the log.
