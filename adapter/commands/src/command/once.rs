@@ -220,6 +220,7 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
 
 #[cfg(test)]
 mod tests {
+    use crate::command::run_in_entry;
     use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
     use adapter_memory::MemoryKeyspace;
 
