@@ -220,11 +220,11 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
 
 #[cfg(test)]
 mod tests {
-    use crate::command::run_in_entry;
     use adapter_api::version::WITH_RETRYABLE_REJECTIONS;
     use adapter_memory::MemoryKeyspace;
 
     use super::*;
+    use crate::command::run_in_entry;
     use crate::command::scripting::{SCRIPT, ScriptContext};
     use crate::transcript::{apply as run, words};
 
