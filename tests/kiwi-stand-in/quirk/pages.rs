@@ -59,6 +59,11 @@ impl<'a> Page<'a> {
         Ok(page)
     }
 
+    /// Only a lone `*` matches the empty name too.
+    fn matches(&self, name: &Reply) -> bool {
+        self.pattern == b"*" || glob::matches(self.pattern, bytes_of(name))
+    }
+
     /// The literal prefix of a pattern whose only special byte is a trailing `*`. Empty for other patterns.
     fn prefix(&self) -> &'a [u8] {
         match self.pattern.split_last() {
@@ -86,7 +91,7 @@ pub(super) fn hscan(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
         cursor = page.cursor + end - start;
         store.member_cursors.remember(place(cursor), Bytes::copy_from_slice(bytes_of(next)));
     }
-    let shown = entries.drain(start..end).filter(|(field, _)| glob::matches(page.pattern, bytes_of(field)));
+    let shown = entries.drain(start..end).filter(|(field, _)| page.matches(field));
     Ok(answer(cursor, shown.flat_map(|(field, value)| [field, value]).collect()))
 }
 
@@ -101,7 +106,7 @@ pub(super) fn sscan(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let start = page.cursor.min(members.len());
     let end = (start + page.count).min(members.len());
     let cursor = if end < members.len() { end } else { 0 };
-    let shown = members.drain(start..end).filter(|member| glob::matches(page.pattern, bytes_of(member)));
+    let shown = members.drain(start..end).filter(|member| page.matches(member));
     Ok(answer(cursor, shown.collect()))
 }
 
