@@ -77,17 +77,32 @@ pub struct Health {
     pub bytes: u64,
 }
 
+/// How to [detach](Adapter::detach) a storage.
+#[derive(Clone, Copy, Debug)]
+pub struct DetachOptions {
+    /// How long pending changes may take to reach the storage.
+    pub drain_timeout: std::time::Duration,
+    /// Only checks. The storage stays in use, and no file is written.
+    pub is_dry_run: bool,
+    /// Keys that the storage cannot hold in full go to a file. Otherwise they are an error.
+    pub may_export: bool,
+}
+
 /// The result of [`Adapter::detach`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Detached {
     /// The log index of the content.
     pub index: u64,
-    /// The keys on the storage, all verified.
+    /// The keys on the storage.
     pub keys: u64,
+    /// The storage was compared with the node's content. Only a dry run may skip that, while changes are pending.
+    pub is_verified: bool,
     /// How many of those keys have an expiry time.
     pub expiring_keys: u64,
     /// The keys that the storage cannot hold, or not in full.
     pub exported_keys: u64,
+    /// The first of those keys, each with the reason.
+    pub exports: Vec<String>,
     /// The file with the exported keys as `RESTORE` commands, if there are any.
     pub export_path: Option<std::path::PathBuf>,
 }
@@ -288,9 +303,9 @@ pub trait Adapter: Send + Sync + 'static {
     /// Stops the storage's background work while its dependencies still exist. No calls follow.
     async fn close(&self) {}
 
-    /// Hands an external storage back to the operator, complete and verified, and stops using it. Fails if pending
-    /// changes have not reached it within `drain_timeout`. The error is a message for the operator.
-    async fn detach(&self, _drain_timeout: std::time::Duration) -> Result<Detached, String> {
+    /// Hands an external storage back to the operator, complete and verified, and stops using it. The error is a
+    /// message for the operator.
+    async fn detach(&self, _options: DetachOptions) -> Result<Detached, String> {
         Err("this node's storage is not a Kiwi".to_owned())
     }
 

@@ -56,7 +56,8 @@ mod runtime;
 
 pub use activity::Activity;
 pub use adapter::{
-    Adapter, Detached, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating,
+    Adapter, DetachOptions, Detached, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot,
+    Speculating,
 };
 pub use backend::{Backend, Location, NoSettings, OpenContext, ServerProgram};
 pub use backoff::Backoff;

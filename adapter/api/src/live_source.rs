@@ -1,5 +1,6 @@
 //! Adoption without downtime: the storage serves clients through its node while its data is copied.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,6 +18,9 @@ pub const DETACHED: &str = "it was detached";
 pub trait LiveSource: Send + Sync {
     /// Whose data the storage holds.
     fn claim(&self) -> Claim;
+
+    /// The other clients that stay connected to a storage that this node owns.
+    fn direct_clients(&self) -> Vec<SocketAddr>;
 
     /// Whether [`Self::relay`] runs commands.
     fn is_relaying(&self) -> bool;
@@ -56,6 +60,8 @@ pub enum Claim {
     Unchecked,
     /// There is data that no node owns.
     Unowned,
+    /// There is data of another node, or of a lost or newer copy of this node's data directory.
+    Foreign,
     /// There is nothing to adopt.
     Claimed,
 }

@@ -124,7 +124,7 @@ async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
         }
         [word] if arg::is(word, "dryrun") => {
             shared.adoption.check_node(handle).await.map_err(failed)?;
-            return adoption::dry_run(handle).await.map_err(failed);
+            return adoption::dry_run(handle, limits).await.map_err(failed);
         }
         [word, ms] if arg::is(word, "maxpause") => limits.max_pause = Duration::from_millis(number(ms)?),
         _ => return Err(text::SYNTAX),
@@ -143,7 +143,7 @@ async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
 }
 
 /// `RAFT.CLUSTER READONLY ON | OFF`
-async fn set_read_only(context: &Context<'_>, is_on: bool) -> Outcome<Reply> {
+pub(super) async fn set_read_only(context: &Context<'_>, is_on: bool) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     let mut committed = handle.propose(follow::set_read_only(is_on)).await.map_err(|error| error.stop())?;
     handle.read_barrier(Consistency::Session, committed.index).await.map_err(|error| error.stop())?;

@@ -26,6 +26,7 @@ use super::cluster::number;
 use super::context::Context;
 use super::redis_cluster::DISABLED;
 use crate::clients::Directive;
+use crate::cluster::adoption::relay;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::find;
 
@@ -127,6 +128,9 @@ async fn wait_for_token(context: &mut Context<'_>, token: &[u8], ms: &[u8]) -> O
 async fn wait(context: &Context<'_>, replicas: &[u8], ms: &[u8]) -> Outcome<Reply> {
     let replicas = usize::try_from(arg::int(replicas)?).unwrap_or(0);
     let patience = patience(ms)?;
+    if relay::is_active(context.shared).await {
+        return Ok(Reply::Integer(0));
+    }
     let known = context.shared.handle.wait_replicated(context.session.written, replicas, patience);
     Ok(Reply::count(unless_asked(context, known).await.unwrap_or(0) as u64))
 }
@@ -140,8 +144,10 @@ async fn wait_aof(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let replicas = usize::try_from(arg::int(args[2])?)
         .map_err(|_| Stop::text("ERR value is out of range, must be positive"))?;
     let patience = patience(args[3])?;
-    if context.shared.config.load().raft.durability != Durability::Fsync {
-        // Without fsync there is no point at which the write is known to be on disk.
+    if context.shared.config.load().raft.durability != Durability::Fsync
+        || relay::is_active(context.shared).await
+    {
+        // Without fsync, which Kiwi lacks too, there is no point at which the write is known to be on disk.
         return Ok(Reply::Array(vec![Reply::Integer(0), Reply::Integer(0)]));
     }
     let (handle, index) = (&context.shared.handle, context.session.written);

@@ -7,7 +7,7 @@
 //! | `RAFT.NODE REPLACE id new-id addr:port [FORCE]` | the new node's id and the cluster's id, once the new node is a voter and the old one is removed |
 //! | `RAFT.NODE PROMOTE id` | `OK` once the node is a voter |
 //! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` once the node is a learner |
-//! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's storage server and what was exported, when that server is usable on its own |
+//! | `RAFT.NODE DETACH [seconds] [DRYRUN] [EXPORT]` | a map of what is on this node's storage server and what was exported, when the cluster is closed to writes and that server is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
 //! | `RAFT.NODE VOID position [FORCE]` | a map of the voided position, the node and path of the saved command, and the absent members |
 //! | `RAFT.NODE RETRY` | `OK` when this parked node is about to try its entry again |
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use adapter::command::{arg, follow, text};
 use adapter::error::Outcome;
-use adapter::{Reply, Stop};
+use adapter::{DetachOptions, Detached, Reply, Stop};
 use conf::Consistency;
 use conf::MAX_NODE_ID;
 use raft::handle::{Change, ChangeError};
@@ -27,35 +27,63 @@ use raft::health::HealthView;
 use raft::status::MemberStatus;
 
 use super::context::Context;
-use super::help;
+use super::{cluster, help};
 use crate::resp::errors::RespError;
 
 /// `RAFT.NODE DETACH`
 async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
-    let seconds = match rest {
-        [] => 60,
-        [seconds] => arg::parse_i64(seconds)
-            .filter(|seconds| (1..=86_400).contains(seconds))
-            .ok_or(Stop::text("ERR the timeout must be 1 to 86400 seconds"))?,
-        _ => return Err(text::SYNTAX),
-    };
-    let timeout = Duration::from_secs(seconds.unsigned_abs());
-    let handle = &context.shared.handle;
-    // A lagging node would leave acknowledged writes out.
-    let caught_up = handle.read_barrier(Consistency::Linearizable, 0).await;
-    caught_up.map_err(|error| Stop::say(error.text()))?;
-    let is_read_only = follow::is_read_only(handle.adapter()).await;
-    let detached = handle.adapter().detach(timeout).await;
-    let detached = detached.map_err(|reason| Stop::say(format!("ERR cannot detach: {reason}")))?;
+    let (options, handle) = (detach_options(rest)?, &context.shared.handle);
+    let failed = |reason: String| Stop::say(format!("ERR cannot detach: {reason}"));
+    handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
+    if follow::read(handle.adapter()).await?.is_some() {
+        return Err(failed("the cluster follows another server; REPLICAOF NO ONE ends that".to_owned()));
+    }
+    if options.is_dry_run || !follow::is_read_only(handle.adapter()).await {
+        let checked =
+            handle.adapter().detach(DetachOptions { is_dry_run: true, ..options }).await.map_err(failed)?;
+        if options.is_dry_run {
+            return Ok(describe_detached(checked));
+        }
+    }
+    // Once this node has applied that, it has every acknowledged write.
+    if let Reply::Error(text) = cluster::set_read_only(context, true).await? {
+        return Err(Stop::Error(text));
+    }
+    let detached = handle.adapter().detach(options).await;
+    let closed = "the cluster refuses writes until `raft-proxy ctl read-only off`";
+    detached.map(describe_detached).map_err(|reason| failed(format!("{reason}; {closed}")))
+}
+
+fn detach_options(rest: &[&[u8]]) -> Outcome<DetachOptions> {
+    let mut options =
+        DetachOptions { drain_timeout: Duration::from_secs(60), is_dry_run: false, may_export: false };
+    for (position, word) in rest.iter().enumerate() {
+        if arg::is(word, "dryrun") {
+            options.is_dry_run = true;
+        } else if arg::is(word, "export") {
+            options.may_export = true;
+        } else if position == 0 {
+            let seconds = arg::parse_i64(word).filter(|seconds| (1..=86_400).contains(seconds));
+            let seconds = seconds.ok_or(Stop::text("ERR the timeout must be 1 to 86400 seconds"))?;
+            options.drain_timeout = Duration::from_secs(seconds.unsigned_abs());
+        } else {
+            return Err(text::SYNTAX);
+        }
+    }
+    Ok(options)
+}
+
+fn describe_detached(detached: Detached) -> Reply {
     let text = |text: &str| Reply::bulk(text.as_bytes());
-    Ok(Reply::Map(vec![
+    Reply::Map(vec![
         (text("index"), Reply::count(detached.index)),
         (text("keys"), Reply::count(detached.keys)),
+        (text("verified"), Reply::count(detached.is_verified.into())),
         (text("expiring_keys"), Reply::count(detached.expiring_keys)),
         (text("exported_keys"), Reply::count(detached.exported_keys)),
+        (text("exports"), Reply::Array(detached.exports.iter().map(|export| text(export)).collect())),
         (text("export_path"), detached.export_path.map_or(Reply::Null, |path| text(&path.to_string_lossy()))),
-        (text("read_only"), Reply::count(is_read_only.into())),
-    ]))
+    ])
 }
 
 /// `RAFT.NODE VOID`

@@ -7,16 +7,15 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use adapter::batch::{LongArgument, WholeUpload};
 use adapter::command::acl;
 use adapter::events::Listeners;
 use adapter::snapshot::Digest;
 use adapter::{
-    Adapter, Applied, Batch, ClusterAccess, CommandBuffer, DatabaseKey, Detached, EngineStats, Fact, Health,
-    ImportSource, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
-    read_memory,
+    Adapter, Applied, Batch, ClusterAccess, CommandBuffer, DatabaseKey, DetachOptions, Detached, EngineStats,
+    Fact, Health, ImportSource, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating,
+    StorageError, read_memory,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -250,9 +249,9 @@ impl Adapter for Guarded {
         }
     }
 
-    async fn detach(&self, drain_timeout: Duration) -> Result<Detached, String> {
+    async fn detach(&self, options: DetachOptions) -> Result<Detached, String> {
         self.begin_local().ok_or("this node's storage is out of service")?;
-        self.storage.detach(drain_timeout).await
+        self.storage.detach(options).await
     }
 
     fn applied(&self) -> Applied {

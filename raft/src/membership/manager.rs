@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use adapter::command::adoption;
 use adapter::{Adapter, Batch};
 use conf::Live;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -57,6 +58,9 @@ impl ConfigChangeManager {
         let used = self.used(deadline).await?;
         let members = self.newest_members().await?;
         let accepted = plan::accept(change, &members, &used, |id| self.has_data(id))?;
+        if let Change::Remove { id, force: false } | Change::Replace { old: id, force: false, .. } = *change {
+            self.check_dispensable(id).await?;
+        }
         let force = match change {
             Change::Remove { force, .. } | Change::Demote { force, .. } => *force,
             Change::Add { .. } | Change::Replace { .. } | Change::Promote { .. } => false,
@@ -75,6 +79,16 @@ impl ConfigChangeManager {
             self.nudged.notify_one();
         }
         Ok(accepted.id)
+    }
+
+    /// Fails if a node's storage has the only copy of the data.
+    async fn check_dispensable(&self, id: NodeId) -> Result<(), ChangeError> {
+        match adoption::read(&*self.adapter).await {
+            Ok(Some(state)) if state.node == id && !state.complete => Err(ChangeError::Refused(format!(
+                "only the storage of node {id} has the data, until `raft-proxy ctl adopt` completes. Use FORCE to give it up"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// The id and address of the node that a change would add, if the address must be probed first. Call on the leader,

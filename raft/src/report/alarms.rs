@@ -55,10 +55,11 @@ pub(crate) enum Kind {
     WritesThrottled,
     CompactionStall,
     CopiedDirectory,
+    DirectClient,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -77,6 +78,7 @@ impl Kind {
         Self::WritesThrottled,
         Self::CompactionStall,
         Self::CopiedDirectory,
+        Self::DirectClient,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -99,6 +101,7 @@ impl Kind {
             Self::WritesThrottled => "writes-throttled",
             Self::CompactionStall => "compaction-stall",
             Self::CopiedDirectory => "copied-directory",
+            Self::DirectClient => "direct-client",
         }
     }
 

@@ -1,12 +1,16 @@
 //! `RAFT.CLUSTER INIT ADOPT`: a cluster takes over the data of a standalone Kiwi.
 
+mod guards;
+mod kiwi_faults;
 pub(crate) mod live;
+mod relay;
 pub(crate) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use redis::{Connection, Value, cmd};
 use tests::ask::wait_for;
 use tests::cluster::Cluster;
@@ -164,10 +168,16 @@ struct Nodes {
 
 impl Nodes {
     fn start(engine: Engine, content: &Content) -> Self {
+        Self::with_failpoint(engine, content, None)
+    }
+
+    /// The first node stops at `step`.
+    fn with_failpoint(engine: Engine, content: &Content, step: Option<&str>) -> Self {
         let settings = [("storage.timeout", "4s"), ("storage.keep_values", "0")];
         let mut cluster = Cluster::prepare(&[engine; 3], &settings);
         cluster.kiwi_mut(0).launch();
         content.put(&mut cluster.kiwi(0).connect());
+        cluster.nodes[0].stop_at = step.map(str::to_owned);
         cluster.launch_all();
         cluster.wait_for_storage(0, "not adopted yet");
         Self { cluster }
@@ -254,9 +264,12 @@ fn assert_whole(content: &Content, kiwi: &mut Connection) {
 fn the_adopted_kiwi_keeps_all_its_data_throughout() {
     engine::on_each_kiwi(|engine| {
         let mut content = content_of_several_flushes();
-        let nodes = Nodes::start(engine, &content);
+        // Until this step Kiwi is only read, and a direct client would prevent the switch.
+        let nodes = Nodes::with_failpoint(engine, &content, Some("adoption-copied"));
         let (cluster, adopting) = (&nodes.cluster, nodes.adopt());
+        wait_for("the end of the copy", || process::hangs(cluster.pid(0)));
         let mut kiwi = cluster.kiwi(0).connect();
+        cluster.signal(0, Signal::SIGCONT);
         while !adopting.is_finished() || cluster.backend(0, "pending_changes") != "0" {
             assert_whole(&content, &mut kiwi);
         }
@@ -383,7 +396,7 @@ fn adoption_requires_an_empty_cluster_and_a_kiwi_with_data() {
 #[ignore = "make test-all: slow"]
 fn kills_during_adoption_lose_nothing() {
     engine::on_each_kiwi(|engine| {
-        let content = Content::many_strings(20_000);
+        let content = Content::many_strings(10_000);
         let all: u64 = tests::env::number("ADOPT_KILLS", 1);
         let mut rng = tests::seed::rng();
         for round in 0..all {

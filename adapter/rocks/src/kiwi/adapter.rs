@@ -6,7 +6,7 @@ mod status;
 mod tests;
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -19,8 +19,8 @@ use adapter_api::keyspace::DatabaseKey;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
-    Adapter, Applied, ClusterAccess, Detached, EngineStats, Fact, Health, ImportSource, OpenError, Position,
-    ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, blocking,
+    Adapter, Applied, ClusterAccess, DetachOptions, Detached, EngineStats, Fact, Health, ImportSource,
+    OpenError, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, blocking,
 };
 use adapter_commands::command::adoption::LOADING;
 use adapter_commands::command::scripting;
@@ -71,8 +71,6 @@ pub struct KiwiAdapter {
     connection: watch::Receiver<ConnectionState>,
     client: Arc<Client>,
     control: Arc<Control>,
-    /// Where detaching writes the keys that Kiwi cannot hold.
-    export_path: PathBuf,
     worker_thread: Mutex<Option<JoinHandle<()>>>,
     config: Storage,
     /// The content has gone back to a position before what reads have already seen.
@@ -108,7 +106,7 @@ impl KiwiAdapter {
             keep: if wal { usize::MAX } else { config.keep_values },
             reply: client.safe_reply(),
         };
-        let import = KiwiImport::new(config, Arc::clone(&index), Arc::clone(&control));
+        let import = KiwiImport::new(config, dir, Arc::clone(&index), Arc::clone(&control));
         let worker = Worker {
             client: Arc::clone(&client),
             fetcher: fetcher.clone(),
@@ -132,7 +130,6 @@ impl KiwiAdapter {
             connection: connection_watch,
             client,
             control,
-            export_path: dir.with_file_name("detached.resp"),
             worker_thread: Mutex::new(Some(worker_thread)),
             config: config.clone(),
             rebuilding: AtomicBool::new(false),
@@ -496,16 +493,12 @@ impl Adapter for KiwiAdapter {
         self.stop_worker();
     }
 
-    async fn detach(&self, drain_timeout: Duration) -> Result<Detached, String> {
+    async fn detach(&self, options: DetachOptions) -> Result<Detached, String> {
         if let Some(reason) = self.state().trouble() {
             return Err(reason.to_owned());
         }
         let (answer, answered) = oneshot::channel();
-        let request = DetachRequest {
-            drain_deadline: Instant::now() + drain_timeout,
-            export_path: self.export_path.clone(),
-            answer,
-        };
+        let request = DetachRequest::new(options, Arc::clone(&self.import.directory), answer);
         match &mut *self.control.detach.lock() {
             Some(_) => return Err("another request to detach is waiting".to_owned()),
             free => *free = Some(request),

@@ -20,6 +20,7 @@
 //! | [`instances`] | Kiwi's RocksDB instances |
 //! | [`ownership`], [`lineage`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |
 //! | [`import`] | importing the data of a Kiwi that no node owns yet |
+//! | [`direct_clients`] | finding the clients that use Kiwi without the sidecar |
 //! | [`client`] | the connection pool, requests, size limits |
 //! | [`connection_state`], [`progress`] | the state of the connection, and the progress of long operations |
 
@@ -27,6 +28,7 @@ mod adapter;
 mod client;
 mod compatibility;
 mod connection_state;
+mod direct_clients;
 mod fetcher;
 mod import;
 mod instances;

@@ -76,7 +76,7 @@ fn reports(client: &mut Client) -> Result<Reports, Failure> {
 /// The node to adopt from; `None` if that has been done.
 fn choose(reports: &Reports, verdict: &Verdict, wanted: Option<u64>) -> Result<Option<u64>, String> {
     let (found, has_data) = (candidates(reports), reports.values().any(|report| report.has_data));
-    let unknown = claiming(reports, Claim::Unknown);
+    let unknown = [Claim::Unknown, Claim::Foreign].map(|claim| claiming(reports, claim)).concat();
     let node = match (&found[..], wanted) {
         ([], _) if has_data => return Ok(None),
         (_, Some(node)) if found.contains(&node) => node,
@@ -84,7 +84,7 @@ fn choose(reports: &Reports, verdict: &Verdict, wanted: Option<u64>) -> Result<O
             let status =
                 verdict.members.iter().flat_map(|member| &member.node).find(|node| node.id == unknown[0]);
             let detail = status.map_or("", |node| &node.storage.detail);
-            return Err(format!("node {} cannot read its storage: {detail}", unknown[0]));
+            return Err(format!("node {} cannot use its storage: {detail}", unknown[0]));
         }
         ([], _) => {
             return Err(

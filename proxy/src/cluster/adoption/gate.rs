@@ -1,6 +1,6 @@
 //! Keeps clients from an empty cluster while a member's storage may hold their data.
 //!
-//! An empty node with such a storage surveys the members before it serves. If exactly one has unowned data, that one
+//! An empty node surveys the members before it serves, whatever its own storage. If exactly one has unowned data, that one
 //! *reserves* the cluster: it begins an adoption with the token [`RESERVATION`], and loads nothing. From then on, all
 //! nodes [relay](super::relay) commands to it.
 
@@ -57,12 +57,13 @@ impl Gate {
         // In this order, because the state of an adoption counts as a key.
         let (has_keys, state) = (has_keys(handle).await, local_state(handle).await.ok()?);
         let has_source = || handle.adapter().import_source().is_some_and(|import| import.live().is_some());
+        let has_nobody_to_ask = || !has_source() && handle.status().role == Role::Standalone;
         let mut surveyed = self.surveyed.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(state) = state {
             self.is_open.store(false, Relaxed);
             return Some(Route::Source(state.node));
         }
-        if has_keys || !has_source() {
+        if has_keys || has_nobody_to_ask() {
             *surveyed = Route::Cluster;
         }
         Some(surveyed.clone())
@@ -108,7 +109,8 @@ pub(crate) async fn run(adoption: Arc<Adoption>, handle: Handle) {
 impl Survey {
     async fn step(&mut self, adoption: &Adoption, handle: &Handle) -> End {
         let (status, others) = (handle.status(), handle.others());
-        let knows_members = !others.is_empty() || matches!(status.role, Role::Leader | Role::Standalone);
+        let knows_members =
+            !others.is_empty() || matches!(status.role, Role::Leader | Role::Standalone | Role::Removed);
         if !knows_members {
             return Ok(());
         }
@@ -132,12 +134,17 @@ impl Survey {
 /// The route of a node that has no data yet.
 fn judge(reports: &Reports, is_complete: bool) -> Route {
     let (unknown, unowned) = (claiming(reports, Claim::Unknown), claiming(reports, Claim::Unowned));
+    let foreign = claiming(reports, Claim::Foreign);
     match (&unknown[..], &unowned[..]) {
         _ if reports.values().any(|report| report.source.is_some()) => Route::Unknown,
         _ if reports.values().any(|report| report.has_data || report.has_served) => Route::Cluster,
         ([node, ..], _) => {
             Route::Blocked(format!("the storage of node {node} cannot be read yet, and may have data"))
         }
+        _ if !foreign.is_empty() => Route::Blocked(format!(
+            "the cluster is empty, but the storages of nodes {foreign:?} hold the data of other nodes; restore the \
+             data directories of those, or empty the storages"
+        )),
         _ if !is_complete => Route::Unknown,
         (_, []) => Route::Cluster,
         (_, [node]) => Route::Source(*node),
@@ -168,7 +175,7 @@ mod tests {
 
     #[test]
     fn an_empty_cluster_is_served_only_if_no_storage_can_have_data_or_it_is_in_use() {
-        use Claim::{Claimed, Unchecked, Unknown, Unowned};
+        use Claim::{Claimed, Foreign, Unchecked, Unknown, Unowned};
         let route = |claims: [Claim; 2], has_served, is_complete| {
             let (address, source, has_data, is_running, progress) = Default::default();
             let first =
@@ -178,7 +185,7 @@ mod tests {
         assert_eq!(route([Claimed, Unchecked], false, true), Route::Cluster);
         assert_eq!(route([Claimed, Claimed], false, false), Route::Unknown);
         assert_eq!(route([Claimed, Unowned], false, true), Route::Source(2));
-        for claims in [[Claimed, Unknown], [Unowned, Unknown], [Unowned, Unowned]] {
+        for claims in [[Claimed, Unknown], [Unowned, Unknown], [Unowned, Unowned], [Claimed, Foreign]] {
             assert!(matches!(route(claims, false, true), Route::Blocked(_)));
             assert_eq!(route(claims, true, false), Route::Cluster);
         }

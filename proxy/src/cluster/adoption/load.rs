@@ -43,7 +43,9 @@ impl<'a> Loads<'a> {
         let committing = async move {
             let mut index = 0;
             while let Some(ops) = loads.recv().await {
-                self.check_room().map_err(|reason| AdoptionError::Command(reason.to_owned()))?;
+                let bytes = self.handle.adapter().live_bytes().unwrap_or(0);
+                check_room(self.handle, self.max_bytes, bytes)
+                    .map_err(|reason| AdoptionError::Command(reason.to_owned()))?;
                 index = commit(self.handle, || adoption::load(self.token, self.count(), &ops)).await?;
                 self.count.fetch_add(1, Relaxed);
             }
@@ -52,15 +54,16 @@ impl<'a> Loads<'a> {
         };
         tokio::join!(committing, group(chunks, sender)).0
     }
+}
 
-    fn check_room(&self) -> Result<(), &'static str> {
-        if self.handle.room() != Room::Enough {
-            Err("the disks have no room for the data; add space")
-        } else if self.max_bytes > 0 && self.handle.adapter().live_bytes() > Some(self.max_bytes) {
-            Err("the data exceeds maxmemory (limits.max_data_bytes); raise that")
-        } else {
-            Ok(())
-        }
+/// Fails if the disks are full, or if `bytes` of data exceed a limit other than 0.
+pub(super) fn check_room(handle: &Handle, max_bytes: u64, bytes: u64) -> Result<(), &'static str> {
+    if handle.room() != Room::Enough {
+        Err("the disks have no room for the data; add space")
+    } else if max_bytes > 0 && bytes > max_bytes {
+        Err("the data exceeds maxmemory (limits.max_data_bytes); raise that")
+    } else {
+        Ok(())
     }
 }
 

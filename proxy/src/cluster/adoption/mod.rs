@@ -11,12 +11,14 @@
 //! |---|---|
 //! | [`gate`] | finds unowned data, and decides where commands go |
 //! | [`relay`] | sends them to that storage |
+//! | [`reply_types`] | gives its replies the types of RESP3 |
 //! | [`report`] | what each member knows |
 //! | [`load`] | commits the copy |
 
 pub(crate) mod gate;
 mod load;
 pub(crate) mod relay;
+mod reply_types;
 pub(crate) mod report;
 
 use std::ops::RangeInclusive;
@@ -25,14 +27,13 @@ use std::time::{Duration, Instant};
 
 use adapter::command::adoption::{self, HAS_DATA, State};
 use adapter::{Claim, CommandBuffer, ImportError, ImportSource, LiveSource, Reply, failpoint};
-use bytes::Bytes;
 use conf::Consistency;
 use raft::{Handle, ProposeError, ReadError};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use self::gate::Gate;
-use self::load::Loads;
+use self::load::{Loads, check_room};
 use crate::local_commands::info::key_count;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
@@ -183,13 +184,14 @@ impl Adoption {
 }
 
 /// Reads the storage's data without adopting it, and reports its size, the expected cost and every obstacle.
-pub(crate) async fn dry_run(handle: &Handle) -> Result<Reply, AdoptionError> {
+pub(crate) async fn dry_run(handle: &Handle, limits: Limits) -> Result<Reply, AdoptionError> {
     let nothing = || AdoptionError::NothingToAdopt(handle.status().storage_kind);
     let (source, began) = (handle.adapter().import_source().ok_or_else(nothing)?, Instant::now());
     let mut survey = source.dry_run().await?;
     if has_keys(handle).await && local_state(handle).await?.is_none() {
         survey.obstacles.push(HAS_DATA.to_owned());
     }
+    survey.obstacles.extend(check_room(handle, limits.max_bytes, survey.bytes).err().map(str::to_owned));
     let obstacles = survey.obstacles.iter().map(|text| Reply::bulk(text.as_bytes())).collect();
     let fields = [
         ("keys", Reply::count(survey.keys)),
@@ -277,7 +279,7 @@ async fn wait_for_data(handle: &Handle, live: &dyn LiveSource) -> Result<(), Imp
     loop {
         match live.claim() {
             Claim::Unowned => return Ok(()),
-            Claim::Claimed => {
+            Claim::Claimed | Claim::Foreign => {
                 let reason = "the storage is empty, or already belongs to this node or another: there is nothing to adopt";
                 return Err(ImportError::NothingToImport(reason.to_owned()));
             }
@@ -362,11 +364,7 @@ async fn state(handle: &Handle) -> Result<Option<State>, AdoptionError> {
 
 /// The adoption state, as far as this node has applied the log.
 pub(crate) async fn local_state(handle: &Handle) -> Result<Option<State>, AdoptionError> {
-    let outcome = handle.adapter().read(0, vec![Bytes::from_static(b"raft.adoption")], 0).await;
-    match outcome.reply {
-        Reply::Error(error) => Err(AdoptionError::Command(error.into_owned())),
-        reply => Ok(State::from_reply(&reply)),
-    }
+    adoption::read(handle.adapter()).await.map_err(AdoptionError::Command)
 }
 
 async fn has_keys(handle: &Handle) -> bool {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use adapter::command::adoption::LOADING;
+use adapter::command::adoption::{LOADING, not_yet};
 use adapter::{Relayed, Reply};
 use bytes::Bytes;
 use conf::Consistency;
@@ -12,6 +12,7 @@ use raft::{Handle, ProposeError};
 use tokio::sync::Semaphore;
 
 use super::gate::Route;
+use super::reply_types;
 use crate::cluster::respondent::{Topic, question};
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
@@ -25,8 +26,8 @@ static CONNECTIONS: Semaphore = Semaphore::const_new(96);
 pub(crate) enum Access {
     Read,
     Write,
-    /// Only the cluster can run it.
-    Unsupported,
+    /// Only the cluster has this command or feature.
+    Unsupported(&'static str),
 }
 
 /// Answers a command, unless the cluster is to run it.
@@ -41,18 +42,18 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
         if let Err(error) = handle.read_barrier(Consistency::Eventual, 0).await {
             return Some(error.reply());
         }
-        let reason = match route {
-            Route::Source(_) if access == Access::Unsupported => {
+        let reason = match (route.clone(), access) {
+            (Route::Source(_), Access::Unsupported(what)) => {
                 // This node may merely be behind the switch.
                 let is_current = handle.read_barrier(Consistency::Linearizable, 0).await.is_ok();
                 if is_current && gate.route(handle).await? != route {
                     continue;
                 }
-                return Some(LOADING.into());
+                return Some(not_yet(what));
             }
-            Route::Source(node) => {
+            (Route::Source(node), _) => {
                 match send(shared, node, args).await {
-                    Relayed::Reply(reply) => return Some(reply),
+                    Relayed::Reply(reply) => return Some(reply_types::restore(args, reply)),
                     Relayed::Held => since = Instant::now(),
                     Relayed::NotRun => {}
                     _ if access == Access::Read => {}
@@ -60,7 +61,7 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
                 }
                 format!("the data is not replicated yet, and node {node} or its storage is unavailable")
             }
-            Route::Blocked(reason) => reason,
+            (Route::Blocked(reason), _) => reason,
             _ => "the storages are being checked for existing data".to_owned(),
         };
         if since.elapsed() >= shared.config.load().raft.request_timeout {
@@ -68,6 +69,12 @@ pub(crate) async fn answer(shared: &Shared, access: Access, args: &[&[u8]]) -> O
         }
         tokio::time::sleep(RETRY).await;
     }
+}
+
+/// Whether clients' writes go to a single storage, so that no other node has them.
+pub(crate) async fn is_active(shared: &Shared) -> bool {
+    let gate = &shared.adoption.gate;
+    !gate.is_open() && matches!(gate.route(&shared.handle).await, Some(Route::Source(_)))
 }
 
 async fn send(shared: &Shared, node: NodeId, args: &[&[u8]]) -> Relayed {

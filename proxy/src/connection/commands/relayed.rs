@@ -36,16 +36,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
 /// `None` if the command does not use the data.
 fn access(session: &Session, spec: &Spec) -> Option<Access> {
-    let is_plain = session.database == 0
-        && session.transaction.is_none()
-        && !session.tracker.remembers(spec)
-        && !spec.flags.has(Flags::BLOCKING)
-        && spec.group != Family::Scripting;
-    match spec.handler {
-        Handler::Front => [READ, "watch", "migrate"].contains(&spec.name).then_some(Access::Unsupported),
-        _ if spec.flags.has(Flags::LOADING) || spec.group == Family::PubSub => None,
-        Handler::Read(_) if is_plain => Some(Access::Read),
-        Handler::Write(_) if is_plain => Some(Access::Write),
-        _ => Some(Access::Unsupported),
-    }
+    let access = match spec.handler {
+        Handler::Front if [READ, "watch", "migrate"].contains(&spec.name) => Access::Unsupported(spec.name),
+        Handler::Front => return None,
+        _ if spec.flags.has(Flags::LOADING) || spec.group == Family::PubSub => return None,
+        _ if spec.group == Family::Scripting => Access::Unsupported("scripting"),
+        _ if spec.flags.has(Flags::BLOCKING) => Access::Unsupported(spec.name),
+        _ if session.database != 0 => Access::Unsupported("a database other than 0"),
+        _ if session.transaction.is_some() => Access::Unsupported("a transaction"),
+        _ if session.tracker.remembers(spec) => Access::Unsupported("client-side caching"),
+        Handler::Read(_) => Access::Read,
+        Handler::Write(_) => Access::Write,
+        _ => Access::Unsupported(spec.name),
+    };
+    Some(access)
 }

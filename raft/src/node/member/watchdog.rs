@@ -74,6 +74,7 @@ impl Watchdog {
             let storage = self.replica.adapter.health();
             outage.record(storage.ok);
             self.check_compactions(&mut stall);
+            self.check_direct_clients();
             self.replica.alarms.expire_progress(protocol::STALLED_AFTER);
             // A quarantine has its own alarm, and is not transient.
             let is_quarantined = self.replica.quarantine.is_active();
@@ -95,6 +96,14 @@ impl Watchdog {
         let detail =
             || format!("the storage slows writes, with {} MiB to compact", engine.compaction_debt >> 20);
         self.replica.alarms.set(Kind::CompactionStall, stall.needs_alarm().then(detail));
+    }
+
+    fn check_direct_clients(&self) {
+        let source = self.replica.adapter.import_source();
+        let clients = source.and_then(|source| Some(source.live()?.direct_clients())).unwrap_or_default();
+        let detail =
+            || format!("the cluster does not see what these clients write to its storage: {clients:?}");
+        self.replica.alarms.set(Kind::DirectClient, (!clients.is_empty()).then(detail));
     }
 
     async fn yield_to_fit(&self, reason: &str) {

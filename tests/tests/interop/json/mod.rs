@@ -110,7 +110,8 @@ fn documents_are_replicated_and_survive_restarts_backups_and_exports() {
         if engine.is_kiwi() {
             cluster.settle();
             let summary: serde_json::Value =
-                serde_json::from_slice(&run(&["ctl", "detach", "--json", "--addr", &from])).unwrap();
+                serde_json::from_slice(&run(&["ctl", "detach", "--export", "--json", "--addr", &from]))
+                    .unwrap();
             assert_eq!([&summary["keys"], &summary["exported_keys"]], [1, 4]);
             let mut client = restored.client();
             client.check(&[("UNLINK small large renamed", ":3")]);

@@ -24,24 +24,30 @@ pub(crate) fn ctl(port: u16, args: &str) -> Result<String, String> {
 }
 
 #[track_caller]
-fn assert_has(text: String, part: &str) {
+pub(super) fn assert_has(text: String, part: &str) {
     assert!(text.contains(part), "{text}");
 }
 
+/// Runs commands on the first node's Kiwi, and disconnects.
+pub(super) fn on_kiwi(cluster: &Cluster, commands: &[&str]) {
+    let mut kiwi = cluster.kiwi(0).connect();
+    commands.iter().for_each(|command| ask(&mut kiwi, command).unwrap());
+}
+
 /// Nodes that have not started. The first one's Kiwi has a counter.
-fn prepare(engines: &[Engine]) -> Cluster {
+pub(super) fn prepare(engines: &[Engine]) -> Cluster {
     let mut cluster = Cluster::prepare(engines, &[]);
     cluster.kiwi_mut(0).launch();
-    ask::<()>(&mut cluster.kiwi(0).connect(), "SET counter 41").unwrap();
+    on_kiwi(&cluster, &["SET counter 41"]);
     cluster
 }
 
-fn error(cluster: &Cluster, node: usize, command: &str) -> String {
+pub(super) fn error(cluster: &Cluster, node: usize, command: &str) -> String {
     text_of(&ask::<()>(&mut cluster.connect(node), command).expect_err(command))
 }
 
 /// Any reply but an error must be the counter's.
-fn wait_for_counter(cluster: &Cluster, node: usize, value: u64) {
+pub(super) fn wait_for_counter(cluster: &Cluster, node: usize, value: u64) {
     wait_for("the counter", || {
         ask::<Option<u64>>(&mut cluster.connect(node), "GET counter")
             .map(|found| assert_eq!(found, Some(value)))
@@ -57,16 +63,14 @@ fn a_kiwi_is_served_adopted_under_load_and_given_back() {
         wait_for_counter(&cluster, 2, 41);
         let (ports, mut client) = (cluster.ports(), cluster.connect(1));
         assert_eq!(ask(&mut client, "INCR counter"), Ok(42));
-        for command in [
-            "DBSIZE",
-            "XADD stream * a b",
-            "EVAL return 0",
-            "BLPOP list 1",
-            "SWAPDB 0 1",
-            "RAFT.SNAPSHOT BEGIN",
-        ] {
-            assert_has(error(&cluster, 1, command), "LOADING");
+        for command in ["DBSIZE", "XADD stream * a b", "EVAL return 0", "BLPOP list 1", "SWAPDB 0 1"] {
+            let refused = error(&cluster, 1, command);
+            assert!(
+                refused.contains("LOADING") && refused.contains("until `raft-proxy ctl adopt`"),
+                "{refused}"
+            );
         }
+        assert_has(error(&cluster, 1, "RAFT.SNAPSHOT BEGIN"), "LOADING");
         assert_has(ask(&mut client, "INFO persistence").unwrap(), "\nloading:0");
         assert_has(
             error(&cluster, 1, "RAFT.CLUSTER INIT ADOPT"),
@@ -100,14 +104,13 @@ fn a_kiwi_is_served_adopted_under_load_and_given_back() {
         cluster.assert_equal_when_settled();
         assert_eq!(cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
 
-        ctl(ports[0], "detach --read-only").unwrap();
+        ctl(ports[0], "detach").unwrap();
         assert_has(error(&cluster, 1, "INCR counter"), "READONLY");
         assert_has(ctl(ports[1], "health").unwrap_err(), "closed to writes");
         record.check(&mut cluster.kiwi(0).connect());
         ctl(ports[1], "read-only off").unwrap();
         assert_eq!(ask(&mut client, "INCR counter"), Ok(43));
         assert_has(ctl(ports[1], "health").unwrap_err(), "detached (warning)");
-        assert_has(ctl(ports[2], "detach").unwrap(), "still accepts writes");
     });
 }
 
@@ -131,6 +134,7 @@ fn an_unreadable_kiwi_or_two_with_data_keep_clients_from_the_empty_cluster() {
     let locked = tests::kiwi::Kiwi::start_anywhere(Engine::StandIn, &["--requirepass", "sesame"]);
     let (mut direct, port) = (locked.connect(), cluster.nodes[0].port);
     ["AUTH sesame", "SET counter 7"].iter().for_each(|command| ask(&mut direct, command).unwrap());
+    drop(direct);
     cluster.nodes[1].set("storage.address", &locked.address());
     cluster.launch_all();
     assert_has(error(&cluster, 0, "INCR counter"), "LOADING the storage of node 2 cannot be read");
@@ -146,7 +150,10 @@ fn an_unreadable_kiwi_or_two_with_data_keep_clients_from_the_empty_cluster() {
 }
 
 /// Restarts the first node, and runs an adoption until that node stops at `step`.
-fn adopt_until(cluster: &mut Cluster, step: &str) -> std::thread::JoinHandle<Result<String, String>> {
+pub(super) fn adopt_until(
+    cluster: &mut Cluster,
+    step: &str,
+) -> std::thread::JoinHandle<Result<String, String>> {
     cluster.stop(0);
     cluster.nodes[0].stop_at = Some(step.to_owned());
     cluster.launch(0);
@@ -163,16 +170,8 @@ fn adopt_until(cluster: &mut Cluster, step: &str) -> std::thread::JoinHandle<Res
 fn verification_finds_each_kind_of_direct_write() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = prepare(&[engine]);
-        let mut kiwi = cluster.kiwi(0).connect();
-        for command in [
-            "HSET hash f 1",
-            "RPUSH list 1",
-            "ZADD zset 1 m",
-            "SADD set 1",
-            "VADD vectors VALUES 1 1 e NOQUANT",
-        ] {
-            ask::<()>(&mut kiwi, command).unwrap();
-        }
+        let vectors = "VADD vectors VALUES 1 1 e NOQUANT";
+        on_kiwi(&cluster, &["HSET hash f 1", "RPUSH list 1", "ZADD zset 1 m", "SADD set 1", vectors]);
         cluster.launch_all();
         let vector = "VADD vectors VALUES 1 2 e NOQUANT";
         for command in [
@@ -183,9 +182,12 @@ fn verification_finds_each_kind_of_direct_write() {
             vector,
             "DEL set",
             "SET new 1",
+            "EXPIRE new 9000",
+            "EXPIRE new 90000",
+            "PERSIST new",
         ] {
             let adopting = adopt_until(&mut cluster, "adoption-copying");
-            ask::<()>(&mut kiwi, command).unwrap();
+            on_kiwi(&cluster, &[command]);
             cluster.signal(0, Signal::SIGCONT);
             let key = command.split(' ').nth(1).unwrap();
             assert_has(adopting.join().unwrap().unwrap_err(), &format!("'{key}' has changed on Kiwi"));
@@ -227,6 +229,7 @@ fn an_abort_and_a_crash_at_each_step_lose_no_write() {
             let mut kiwi = cluster.kiwi(0).connect();
             assert_eq!(ask(&mut kiwi, "KEYS __raft_proxy__*"), Ok(Vec::<String>::new()));
             assert!(ask::<i64>(&mut kiwi, "TTL w:1:0").unwrap() > 80_000);
+            drop(kiwi);
             cluster.nodes[0].stop_at = Some(format!("adoption-{step}"));
             cluster.launch(0);
             wait_for(step, || process::hangs(cluster.pid(0)));

@@ -5,13 +5,17 @@ use std::io::Write;
 use std::process::Output;
 
 use nix::sys::signal::Signal;
-use tests::ask::{ask, wait_for};
+use tests::ask::{ask, wait_for, wait_for_some};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::process;
 
 fn detach(port: u16) -> Output {
-    tests::cli::run(&["ctl", "detach", "--json", "--addr", &format!("127.0.0.1:{port}")])
+    detach_with(port, &["--export"])
+}
+
+fn detach_with(port: u16, flags: &[&str]) -> Output {
+    tests::cli::run(&[&["ctl", "detach", "--json", "--addr", &format!("127.0.0.1:{port}")], flags].concat())
 }
 
 fn error_of(output: &Output) -> String {
@@ -50,7 +54,26 @@ fn a_detached_kiwi_has_plain_names_and_expiry_times_and_the_rest_is_exported() {
                 "SCRIPT LOAD return(1)",
             ],
         );
-        let output = detach(cluster.nodes[0].port);
+        let port = cluster.nodes[0].port;
+        for flags in [&[][..], &["--dry-run"]] {
+            let refused =
+                error_of(&detach_with(port, flags)).split_whitespace().collect::<Vec<_>>().join(" ");
+            for key in [
+                "'stream' (stream)",
+                "'hash' (expiring fields)",
+                "'infinite' (infinite scores)",
+                "'string' (database 1)",
+            ] {
+                assert!(refused.contains(key), "{refused}");
+            }
+        }
+        let checked = detach_with(port, &["--dry-run", "--export"]);
+        assert!(
+            checked.status.success() && !cluster.data_dir(0).join("detached.resp").exists(),
+            "{checked:?}"
+        );
+        cluster.run(0, "SADD set c");
+        let output = detach(port);
         assert!(output.status.success(), "{output:?}\n{}", cluster.log(0));
         let summary: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!([&summary["keys"], &summary["expiring_keys"], &summary["exported_keys"]], [7, 2, 4]);
@@ -97,7 +120,10 @@ fn a_kiwi_whose_content_differs_is_not_detached() {
         let mut kiwi = cluster.kiwi(0).connect();
         let () = ask(&mut kiwi, "SREM set b").unwrap();
         let () = ask(&mut kiwi, "SADD set c").unwrap();
-        assert!(error_of(&detach(cluster.nodes[0].port)).contains("content differs"));
+        for flags in [&[][..], &["--dry-run"]] {
+            assert!(error_of(&detach_with(cluster.nodes[0].port, flags)).contains("content differs"));
+        }
+        cluster.run(0, "SET still open");
         assert_eq!(cluster.backend(0, "state"), "up");
         assert_eq!(ask::<i64>(&mut kiwi, "TTL k").unwrap(), -1);
     });
@@ -136,19 +162,39 @@ fn large_sets_are_verified_member_by_member_without_listing_them() {
 }
 
 #[test]
+fn a_detached_kiwi_has_every_acknowledged_write_and_exact_scores() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = start(engine, &["ZADD zset 0 tiny 0.3 near 5 other"]);
+        cluster.settle();
+        cluster.run(0, "ZADD zset 1e-20 tiny 0.30000000000000004 near");
+        let (port, mut client, mut acknowledged) = (cluster.nodes[0].port, cluster.connect(0), 0_u64);
+        let mut increment = || ask(&mut client, "INCR counter").map(|count| acknowledged = count);
+        increment().unwrap();
+        let detaching = std::thread::spawn(move || detach_with(port, &[]));
+        let refused = wait_for_some("the cluster to close", || increment().err());
+        assert_eq!(refused.code(), Some("READONLY"));
+        let output = detaching.join().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let mut kiwi = cluster.kiwi(0).connect();
+        assert_eq!(ask(&mut kiwi, "GET counter"), Ok(acknowledged));
+        assert_eq!(ask(&mut kiwi, "ZMSCORE zset tiny near other"), Ok([1e-20, 0.1 + 0.2, 5.0]));
+    });
+}
+
+#[test]
 fn a_write_during_the_verification_fails_the_detach() {
-    let cluster = start(Engine::StandIn, &["SET k v"]);
-    cluster.settle();
-    // Enough keys that the verification is still running when Kiwi is paused.
-    let pairs: Vec<_> = (0..5000).map(|number| (number, number)).collect();
-    redis::cmd("MSET").arg(&pairs).exec(&mut cluster.connect(0)).unwrap();
+    let mut cluster = start(Engine::StandIn, &["SET k v", "RAFT.CLUSTER READONLY ON"]);
+    cluster.stop(0);
+    cluster.launch_with_failpoint(0, "detach-verifying");
+    cluster.leader();
     cluster.settle();
     let port = cluster.nodes[0].port;
     let detaching = std::thread::spawn(move || detach(port));
-    while cluster.kiwi(0).cost("pttl") == Some(0) {
-        assert!(!detaching.is_finished());
-    }
+    wait_for("the node stops at its step", || process::hangs(cluster.pid(0)));
     cluster.kiwi(0).signal(Signal::SIGSTOP);
+    wait_for("Kiwi stops", || process::hangs(cluster.kiwi(0).pid()));
+    cluster.signal(0, Signal::SIGCONT);
+    cluster.run(0, "RAFT.CLUSTER READONLY OFF");
     cluster.run(0, "SET late v");
     cluster.kiwi(0).signal(Signal::SIGCONT);
     assert!(error_of(&detaching.join().unwrap()).contains("stop all writers"));

@@ -199,7 +199,7 @@ fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
             wait_until_flushed(&cluster, 1);
         });
         restart_kiwi(&mut cluster, 1);
-        timed("detach", || ctl(cluster.nodes[1].port, "detach --read-only").unwrap());
+        timed("detach", || ctl(cluster.nodes[1].port, "detach").unwrap());
         record.check(&mut cluster.kiwi(1).connect());
         for_all_parts(parts + 1, || cluster.kiwi(1).connect(), check);
     });

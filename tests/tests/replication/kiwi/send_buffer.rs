@@ -41,6 +41,7 @@ fn adopt(engine: Engine, kiwi_buffer: usize, settings: &[(&str, &str)]) -> Clust
         cmd("ZADD").arg("zset").arg(scored).exec(&mut kiwi).unwrap();
     }
     cmd("SET").arg("string").arg(&string).exec(&mut kiwi).unwrap();
+    drop(kiwi);
     set_send_buffer(64 << 20);
     cluster.launch_all();
     cluster.wait_for_storage(0, "not adopted yet");

@@ -45,6 +45,7 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
             ask::<Vec<String>>(server, "VSIM listable VALUES 2 3 4 COUNT 5").unwrap()
         };
         let nearest = search(&mut kiwi);
+        drop(kiwi);
         cluster.launch_all();
         cluster.wait_for_newest_version();
         cluster.wait_for_storage(0, "not adopted yet");
@@ -58,7 +59,7 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
             "{refused}"
         );
         assert_eq!(ask(&mut client, "VCARD large1"), Ok(1001));
-        ask::<()>(&mut kiwi, "DEL large1 large2").unwrap();
+        ask::<()>(&mut client, "DEL large1 large2").unwrap();
         assert_eq!(dry_run(&mut client), (1, Vec::new()));
         ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
         assert_eq!((search(&mut client), ask(&mut client, "VCARD listable")), (nearest.clone(), Ok(1000)));
@@ -73,11 +74,12 @@ fn adoption_lists_all_obstacles_first_and_detaching_returns_the_sets() {
                 .unwrap();
         }
         cluster.settle();
+        let mut kiwi = cluster.kiwi(0).connect();
         add(cluster.kiwi(0).port, "foreign", 1);
-        let refused = ask::<Value>(&mut client, "RAFT.NODE DETACH").unwrap_err().to_string();
+        let refused = ask::<Value>(&mut client, "RAFT.NODE DETACH EXPORT").unwrap_err().to_string();
         assert!(refused.contains("content differs"), "{refused}");
         ask::<()>(&mut kiwi, "DEL foreign").unwrap();
-        let summary: HashMap<String, Value> = ask(&mut client, "RAFT.NODE DETACH").unwrap();
+        let summary: HashMap<String, Value> = ask(&mut client, "RAFT.NODE DETACH EXPORT").unwrap();
         assert_eq!([&summary["keys"], &summary["exported_keys"]], [&Value::Int(4), &Value::Int(2)]);
         assert_eq!((search(&mut kiwi), ask(&mut kiwi, "VCARD listable")), (nearest, Ok(1001)));
         assert!((8000..=9000).contains(&ask::<i64>(&mut kiwi, "TTL listable").unwrap()));
@@ -94,13 +96,14 @@ fn sets_around_the_batch_size_and_the_longest_name_are_adopted_and_detached() {
         cluster.launch_all();
         cluster.wait_for_newest_version();
         cluster.wait_for_storage(0, "not adopted yet");
-        let (mut client, mut kiwi) = (cluster.connect(0), cluster.kiwi(0).connect());
+        let mut client = cluster.connect(0);
         ask::<()>(&mut client, "RAFT.CLUSTER INIT ADOPT").unwrap();
         for (key, len) in ["below", "at", "above"].into_iter().zip((1 << 20) - 1..) {
             words(&format!("VADD {key} VALUES 1 1")).arg("e".repeat(len)).exec(&mut client).unwrap();
         }
         cluster.settle();
-        ask::<Value>(&mut client, "RAFT.NODE DETACH").unwrap();
+        ask::<Value>(&mut client, "RAFT.NODE DETACH EXPORT").unwrap();
+        let mut kiwi = cluster.kiwi(0).connect();
         let sizes = ["99", "100", "101", "below", "at", "above"]
             .map(|key| ask::<u64>(&mut kiwi, &format!("VCARD {key}")).unwrap());
         assert_eq!(sizes, [99, 100, 101, 1, 1, 0]);

@@ -23,10 +23,11 @@ use std::borrow::Cow;
 
 pub use op::Op;
 
-use adapter_api::Reply;
 use adapter_api::batch::CommandBuffer;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, MAX_DATABASES};
+use adapter_api::{Adapter, Reply};
+use bytes::Bytes;
 
 use super::generic::clear_client_databases;
 use super::{Call, Flags, Group, Keys, Spec, arg};
@@ -98,7 +99,7 @@ impl State {
     }
 
     /// Parses a `raft.adoption` reply. Returns `None` if no adoption is in progress.
-    pub fn from_reply(reply: &Reply) -> Option<Self> {
+    fn from_reply(reply: &Reply) -> Option<Self> {
         let Reply::Array(parts) = reply else { return None };
         let [Reply::Integer(token), Reply::Integer(node), Reply::Integer(next), Reply::Integer(complete)] =
             parts[..]
@@ -112,6 +113,21 @@ impl State {
             next: number(next)?,
             complete: complete != 0,
         })
+    }
+}
+
+/// The error for a command or feature that the storage with the data does not offer.
+pub fn not_yet(what: &str) -> Reply {
+    let cause =
+        "is not available until `raft-proxy ctl adopt` completes, because the data is still only on Kiwi";
+    Reply::Error(format!("LOADING {what} {cause}").into())
+}
+
+/// Reads the state from the local storage. Returns `None` if no adoption is in progress.
+pub async fn read(adapter: &dyn Adapter) -> Result<Option<State>, String> {
+    match adapter.read(0, vec![Bytes::from_static(b"raft.adoption")], 0).await.reply {
+        Reply::Error(error) => Err(error.into_owned()),
+        reply => Ok(State::from_reply(&reply)),
     }
 }
 

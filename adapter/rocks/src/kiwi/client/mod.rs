@@ -7,9 +7,11 @@ mod liveness;
 mod pool;
 mod reply;
 mod request;
+mod sockets;
 
 pub(super) use error::RequestError;
 pub(super) use limits::{SAFE_ARGS, SAFE_BYTES};
 pub(super) use pool::Client;
 pub(super) use reply::{bulk, numbers};
 pub(super) use request::{Request, RequestPacker};
+pub(super) use sockets::Peers;

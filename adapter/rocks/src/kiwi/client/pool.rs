@@ -24,6 +24,7 @@ use super::framing::Framing;
 use super::limits::{LARGE_REPLY_LOCAL, SAFE_REPLY, SAFE_REPLY_LOCAL, large_local_reply};
 use super::liveness::Liveness;
 use super::request::Request;
+use super::sockets::{self, Ends, Peers, Registration};
 
 /// Timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -41,9 +42,14 @@ pub(crate) struct Client {
     idle: Mutex<Vec<Connection>>,
     permits: Semaphore,
     liveness: Arc<Liveness>,
+    /// A reply that has begun, and then pauses for this long, is truncated.
+    max_reply_pause: Option<Duration>,
+    /// Those of the newest connection.
+    ends: Mutex<Option<Ends>>,
 }
 
 struct Connection {
+    _registration: Registration,
     stream: TcpStream,
     input: BytesMut,
 }
@@ -56,8 +62,25 @@ impl Client {
 
     /// A pool without the timer that detects a hung Kiwi.
     pub(crate) fn unwatched(config: &Storage) -> Self {
-        let permits = Semaphore::new(config.connections);
-        Self { config: config.clone(), idle: Mutex::default(), permits, liveness: Arc::default() }
+        Self {
+            config: config.clone(),
+            idle: Mutex::default(),
+            permits: Semaphore::new(config.connections),
+            liveness: Arc::default(),
+            max_reply_pause: None,
+            ends: Mutex::default(),
+        }
+    }
+
+    /// For requests whose replies can have any size. Kiwi writes a reply at once, and drops what does not fit.
+    pub(crate) fn with_max_reply_pause(self, pause: Duration) -> Self {
+        Self { max_reply_pause: Some(pause), ..self }
+    }
+
+    /// The clients of Kiwi other than this process. Needs an earlier request.
+    pub(crate) async fn other_clients(&self) -> io::Result<Peers> {
+        let ends = *self.ends.lock();
+        sockets::other_clients(ends.ok_or(io::ErrorKind::NotConnected)?).await
     }
 
     /// Whether Kiwi answers at all.
@@ -152,7 +175,7 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<Connection, RequestError> {
-        let address = self.config.address.clone();
+        let (address, connecting) = (self.config.address.clone(), sockets::connecting().await);
         let stream = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -161,10 +184,13 @@ impl Client {
             Ok(Err(error)) => return Err(RequestError::Connect { address, reason: error.to_string() }),
             Err(_) => return Err(RequestError::Connect { address, reason: "it does not answer".to_owned() }),
         };
-        if let Err(error) = stream.set_nodelay(true) {
-            return Err(RequestError::Connect { address, reason: error.to_string() });
-        }
-        let mut connection = Connection { stream, input: BytesMut::new() };
+        let registration = match stream.set_nodelay(true).and_then(|()| Registration::new(&stream)) {
+            Ok(registration) => registration,
+            Err(error) => return Err(RequestError::Connect { address, reason: error.to_string() }),
+        };
+        drop(connecting);
+        *self.ends.lock() = Some(registration.0);
+        let mut connection = Connection { _registration: registration, stream, input: BytesMut::new() };
         let Storage { username, password, .. } = &self.config;
         let login = match (username.is_empty(), password.is_empty()) {
             (_, true) => return Ok(connection),
@@ -190,11 +216,13 @@ impl Client {
         request: Request,
     ) -> Result<BytesFrame, RequestError> {
         let request = request.encode();
-        let reply = match timeout(self.config.timeout, connection.exchange(&request)).await {
-            Ok(Ok(reply)) => reply,
-            Ok(Err(error)) => return Err(self.no_answer(error)),
-            Err(_) => return Err(self.no_answer("it timed out")),
-        };
+        let reply =
+            match timeout(self.config.timeout, connection.exchange(&request, self.max_reply_pause)).await {
+                Ok(Ok(Some(reply))) => reply,
+                Ok(Ok(None)) => return Err(RequestError::Truncated { address: self.config.address.clone() }),
+                Ok(Err(error)) => return Err(self.no_answer(error)),
+                Err(_) => return Err(self.no_answer("it timed out")),
+            };
         match reply {
             BytesFrame::Error(error) if error.starts_with("NOAUTH") => Err(RequestError::Connect {
                 address: self.config.address.clone(),
@@ -226,7 +254,12 @@ fn invalid(reason: impl ToString) -> io::Error {
 }
 
 impl Connection {
-    async fn exchange(&mut self, request: &Bytes) -> io::Result<BytesFrame> {
+    /// Returns `None` if the reply pauses for longer than `max_pause`.
+    async fn exchange(
+        &mut self,
+        request: &Bytes,
+        max_pause: Option<Duration>,
+    ) -> io::Result<Option<BytesFrame>> {
         self.stream.write_all(request).await?;
         let mut framing = Framing::new();
         let longest = LazyLock::new(|| 4 * large_local_reply());
@@ -234,7 +267,14 @@ impl Connection {
             if self.input.len() > MAX_REPLY && self.input.len() > *longest {
                 return Err(invalid("its reply is too long"));
             }
-            if self.stream.read_buf(&mut self.input).await? == 0 {
+            let max_pause = max_pause.filter(|_| !self.input.is_empty());
+            let reading = self.stream.read_buf(&mut self.input);
+            let read = match max_pause {
+                Some(pause) => timeout(pause, reading).await.ok(),
+                None => Some(reading.await),
+            };
+            let Some(read) = read else { return Ok(None) };
+            if read? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
@@ -248,7 +288,7 @@ impl Connection {
         if len > MAX_IDLE_BUFFER {
             self.input = BytesMut::new();
         }
-        Ok(frame)
+        Ok(Some(frame))
     }
 }
 
@@ -267,8 +307,9 @@ mod tests {
             let mut reply = format!("${}\r\n", 2 * MAX_REPLY).into_bytes();
             reply.resize(len, b'x');
             tokio::spawn(async move { server.write_all(&reply).await });
-            let mut connection = Connection { stream, input: BytesMut::new() };
-            assert_eq!(connection.exchange(&Bytes::new()).await.unwrap_err().kind(), kind);
+            let _registration = Registration::new(&stream).unwrap();
+            let mut connection = Connection { _registration, stream, input: BytesMut::new() };
+            assert_eq!(connection.exchange(&Bytes::new(), None).await.unwrap_err().kind(), kind);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Fingerprints of content, computed alike from Kiwi and from the index, to verify that both have the same.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use adapter_api::ImportError;
@@ -85,9 +86,13 @@ impl KeyContent {
     }
 }
 
+/// Below this, two scores can be less than 2.2e-16 apart.
+pub(crate) const SMALL_SCORE: f64 = 2.0;
+
 /// A score as far as Kiwi keeps it: it has no infinite scores, and ignores changes below 2.2e-16.
 pub(crate) fn comparable_score(score: f64) -> [u8; 8] {
-    let score = if score.abs() < 2.0 { (score * 1e9).round() / 1e9 } else { score.clamp(f64::MIN, f64::MAX) };
+    let score =
+        if score.abs() < SMALL_SCORE { (score * 1e9).round() / 1e9 } else { score.clamp(f64::MIN, f64::MAX) };
     // Adding zero turns -0.0 into 0.0.
     (score + 0.0).to_be_bytes()
 }
@@ -96,21 +101,24 @@ pub(crate) fn comparable_score(score: f64) -> [u8; 8] {
 pub(crate) async fn of_kiwi(
     client: &Arc<Client>,
     progress: &Arc<Progress>,
+    directory: Arc<Path>,
 ) -> Result<(Fingerprint, Vec<Bytes>), ImportError> {
     let (scanner, mut fingerprint) =
-        (Scanner::new(Arc::clone(client), Arc::clone(progress)), Fingerprint::default());
-    let add = |read: KeyRead| read.map(|(kind, key, content)| fingerprint.add(kind, &key, &content));
+        (Scanner::new(Arc::clone(client), Arc::clone(progress), directory), Fingerprint::default());
+    let add = |read: KeyRead| {
+        read.map(|found| found.iter().for_each(|(kind, key, content)| fingerprint.add(*kind, key, content)))
+    };
     let reserved = scanner.for_each_key(&KINDS, KEYS_AT_ONCE, read_key, add).await?;
     Ok((fingerprint, reserved))
 }
 
-type KeyRead = Result<(Kind, Bytes, KeyContent), ImportError>;
+type KeyRead = Result<Option<(Kind, Bytes, KeyContent)>, ImportError>;
 
 async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
     if matches!(kind, Kind::Set | Kind::SortedSet) {
         let members = scanner.number(if kind == Kind::Set { "SCARD" } else { "ZCARD" }, &key).await?;
         if let Some(content) = KeyContent::of_large_set(members.unsigned_abs()) {
-            return Ok((kind, key, content));
+            return Ok(Some((kind, key, content)));
         }
     }
     let (sender, mut pieces) = mpsc::channel(1);
@@ -121,7 +129,7 @@ async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
         }
     };
     let (read, ()) = tokio::join!(scanner.key(kind, &key, sender), hash);
-    read.map(|_| (kind, key, content))
+    read.map(|exists| exists.then_some((kind, key, content)))
 }
 
 #[cfg(test)]

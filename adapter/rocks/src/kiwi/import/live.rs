@@ -5,8 +5,11 @@
 //! 3. Copy the keys that clients have written meanwhile, until such a round is short.
 //! 4. Hold writes for one more round, and close the relay.
 //!
+//! A direct client could change a key after its verification. If one has connected since step 2 began, that is repeated.
+//!
 //! Pages and rounds never overlap, so the chunks of a key stay in order.
 
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,16 +20,19 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::keys::all_keys;
-use super::named::{Findings, NamedReader, Purpose};
-use super::relay::Notes;
+use super::keys::KeyList;
+use super::named::{Findings, NamedReader};
+use super::relay::{Held, Notes};
 use super::scan::Scanner;
 use super::{KEYS_AT_ONCE, KiwiImport};
+use crate::kiwi::direct_clients::{Watch, used_directly};
 
 /// With this many noted keys, a round comes before the next page. That bounds their memory.
 const MAX_NOTED: usize = 200_000;
 /// The copy fails after this many rounds that were not a tenth shorter than all before.
 const MAX_STALLED_ROUNDS: u32 = 8;
+/// The copy fails when direct clients have connected during this many verifications.
+const MAX_VERIFICATIONS: usize = 3;
 const UNSETTLED_PAUSE: Duration = Duration::from_millis(500);
 pub(super) const QUEUED_CHUNKS: usize = 16;
 
@@ -34,6 +40,10 @@ pub(super) const QUEUED_CHUNKS: usize = 16;
 impl LiveSource for KiwiImport {
     fn claim(&self) -> Claim {
         self.relay.claim()
+    }
+
+    fn direct_clients(&self) -> Vec<SocketAddr> {
+        self.control.direct_clients.get()
     }
 
     fn is_relaying(&self) -> bool {
@@ -50,29 +60,31 @@ impl LiveSource for KiwiImport {
 
     async fn copy(&self, loader: &dyn Loader, max_hold: Duration) -> Result<(), ImportError> {
         self.client.reset();
-        let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.control.progress));
+        let progress = &self.control.progress;
+        let scanner =
+            Scanner::new(Arc::clone(&self.client), Arc::clone(progress), Arc::clone(&self.directory));
         let reader = NamedReader::new(scanner, KEYS_AT_ONCE.min(self.connections));
         let mut copy = LiveCopy { import: self, loader, reader, notes: self.relay.begin_notes()? };
-        let progress = &self.control.progress;
-        let _running = progress.begin("counting keys");
-        let total = copy.reader.scanner.count(None).await?;
-        let obstacles = copy.reader.scanner.unlistable_vector_sets().await?;
+        let _running = progress.begin("listing keys");
+        let keys = copy.reader.scanner.list(None).await?;
+        let mut obstacles = copy.reader.scanner.obstacles(&keys.reserved).await?;
+        obstacles.extend(Watch::begin(&self.client).await.err().map(|error| error.to_string()));
         if !obstacles.is_empty() {
             return Err(ImportError::Obstacles(obstacles));
         }
         self.request_refill()?;
+        let (total, mut visitors) = (keys.remaining, Vec::new());
         progress.restart("copying", total);
-        copy.all_keys().await?;
-        progress.restart("verifying values", total);
-        copy.verify_values().await?;
-        progress.restart("verifying names", total);
-        copy.verify_names().await?;
-        failpoint::reached("adoption-verified");
-        progress.restart("waiting for the other nodes", 0);
-        // The hand-over flushes again, while clients wait.
-        self.index.flush().await?;
-        loader.wait_for_members().await;
-        copy.converge(max_hold).await
+        copy.all_keys(keys).await?;
+        while visitors.len() < MAX_VERIFICATIONS {
+            let watch = Watch::begin(&self.client).await?;
+            let Some(visitor) = watch.during(copy.verify_and_switch(total, max_hold, &watch)).await? else {
+                return Ok(());
+            };
+            tracing::warn!(%visitor, "a client has connected to Kiwi directly, which voids the verification");
+            visitors.push(visitor);
+        }
+        Err(used_directly(&visitors))
     }
 
     fn progress(&self) -> Option<ImportProgress> {
@@ -87,16 +99,39 @@ pub(super) struct LiveCopy<'a> {
     pub(super) notes: Notes<'a>,
 }
 
-impl LiveCopy<'_> {
-    async fn all_keys(&mut self) -> Result<(), ImportError> {
-        let mut pager = all_keys(None);
-        while !pager.is_done() {
-            let keys = self.reader.scanner.next_page(&mut pager).await?;
-            self.copy(keys).await?;
+impl<'a> LiveCopy<'a> {
+    async fn all_keys(&mut self, mut keys: KeyList) -> Result<(), ImportError> {
+        while let Some(page) = keys.next_page()? {
+            self.copy(page).await?;
             failpoint::reached("adoption-copying");
             self.limit_notes().await?;
         }
         Ok(())
+    }
+
+    /// Returns a direct client that has prevented the switch. Otherwise the relay is closed.
+    async fn verify_and_switch(
+        &mut self,
+        total: u64,
+        max_hold: Duration,
+        watch: &Watch<'_>,
+    ) -> Result<Option<SocketAddr>, ImportError> {
+        let progress = &self.import.control.progress;
+        progress.restart("verifying values", total);
+        self.verify_values().await?;
+        progress.restart("verifying names", total);
+        self.verify_names().await?;
+        failpoint::reached("adoption-verified");
+        progress.restart("waiting for the other nodes", 0);
+        // The hand-over flushes again, while clients wait.
+        self.import.index.flush().await?;
+        self.loader.wait_for_members().await;
+        let held = self.converge(max_hold).await?;
+        let visitor = watch.visitor().await?;
+        if visitor.is_none() {
+            self.import.relay.close(held);
+        }
+        Ok(visitor)
     }
 
     pub(super) async fn limit_notes(&mut self) -> Result<(), ImportError> {
@@ -108,8 +143,7 @@ impl LiveCopy<'_> {
 
     async fn copy(&mut self, keys: Vec<Bytes>) -> Result<Findings, ImportError> {
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-        let (read, loaded) =
-            tokio::join!(self.reader.read(keys, Purpose::Copy, sender), self.loader.load(chunks));
+        let (read, loaded) = tokio::join!(self.reader.read(keys, sender), self.loader.load(chunks));
         let findings = loaded.and(read)?;
         match findings.changed.iter().find(|key| !self.notes.covers(key)) {
             Some(key) => Err(written_directly(key)),
@@ -117,7 +151,8 @@ impl LiveCopy<'_> {
         }
     }
 
-    async fn converge(&mut self, max_hold: Duration) -> Result<(), ImportError> {
+    /// Returns when the copy has all relayed writes, and further ones are held.
+    async fn converge(&mut self, max_hold: Duration) -> Result<Held<'a>, ImportError> {
         let (mut rounds, progress) = (Rounds::NEW, &self.import.control.progress);
         loop {
             let (keys, began) = (self.notes.take(), Instant::now());
@@ -131,8 +166,10 @@ impl LiveCopy<'_> {
                 sleep(UNSETTLED_PAUSE).await;
                 continue;
             }
-            if took < max_hold && self.finish(max_hold).await? {
-                return Ok(());
+            if took < max_hold
+                && let Some(held) = self.last_round(max_hold).await?
+            {
+                return Ok(held);
             }
             if !rounds.may_continue_after(took) {
                 return Err(too_busy(count, took, &slowest));
@@ -140,22 +177,18 @@ impl LiveCopy<'_> {
         }
     }
 
-    /// Returns whether the relay is closed. Otherwise writes went on after `max_hold`.
-    async fn finish(&mut self, max_hold: Duration) -> Result<bool, ImportError> {
+    /// Holds writes, and copies the rest. Returns `None`, and lets them go on, if that takes longer than `max_hold`.
+    async fn last_round(&mut self, max_hold: Duration) -> Result<Option<Held<'a>>, ImportError> {
         let (relay, deadline) = (&self.import.relay, Instant::now() + max_hold);
-        let Ok(held) = timeout_at(deadline, relay.hold()).await else { return Ok(false) };
+        let Ok(held) = timeout_at(deadline, relay.hold()).await else { return Ok(None) };
         failpoint::reached("adoption-held");
         let (keys, is_unsettled) = (self.notes.take(), self.notes.is_unsettled());
         let mut copying = pin!(self.copy(keys));
         let Ok(copied) = timeout_at(deadline, &mut copying).await else {
             drop(held);
-            return copying.await.map(|_| false);
+            return copying.await.map(|_| None);
         };
-        copied?;
-        if !is_unsettled {
-            relay.close(held);
-        }
-        Ok(!is_unsettled)
+        copied.map(|_| (!is_unsettled).then_some(held))
     }
 }
 

@@ -18,6 +18,7 @@ mod survey;
 mod vectors;
 mod verify;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -32,6 +33,7 @@ use scan::Scanner;
 
 use super::client::{Client, RequestError};
 use super::compatibility::{self, ProbeError};
+use super::direct_clients::Watch;
 use super::ownership::{self, Ownership};
 use super::write_behind::Control;
 use crate::embedded::EmbeddedAdapter;
@@ -66,6 +68,8 @@ pub(super) struct KiwiImport {
     /// Not the pool of the worker, which closes its connections while it refuses Kiwi.
     pub(super) client: Arc<Client>,
     pub(super) index: Arc<EmbeddedAdapter>,
+    /// The directory of the index.
+    pub(super) directory: Arc<Path>,
     pub(super) connections: usize,
     pub(super) control: Arc<Control>,
     pub(super) relay: Arc<Relay>,
@@ -75,7 +79,10 @@ pub(super) struct KiwiImport {
 impl ImportSource for KiwiImport {
     async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
         self.check_unowned().await?;
-        Scanner::new(Arc::clone(&self.client), Arc::default()).survey().await
+        let scanner = Scanner::new(Arc::clone(&self.client), Arc::default(), Arc::clone(&self.directory));
+        let mut survey = scanner.survey().await?;
+        survey.obstacles.extend(Watch::begin(&self.client).await.err().map(|error| error.to_string()));
+        Ok(survey)
     }
 
     async fn hand_over(&self) -> Result<(), ImportError> {
@@ -107,7 +114,12 @@ impl ImportSource for KiwiImport {
 }
 
 impl KiwiImport {
-    pub(super) fn new(config: &Storage, index: Arc<EmbeddedAdapter>, control: Arc<Control>) -> Self {
+    pub(super) fn new(
+        config: &Storage,
+        directory: &Path,
+        index: Arc<EmbeddedAdapter>,
+        control: Arc<Control>,
+    ) -> Self {
         let is_new =
             index.store().worker_state().is_ok_and(|state| state.sequence == 0 && !state.extra.is_detached);
         let claim = if is_new { Claim::Unknown } else { Claim::Unchecked };
@@ -115,6 +127,7 @@ impl KiwiImport {
         Self {
             client: Arc::new(Client::unwatched(config)),
             index,
+            directory: directory.into(),
             connections: config.connections,
             control,
             relay,

@@ -17,13 +17,6 @@ const FIRST_GROUP: usize = 8;
 const MAX_GROUP: usize = 128;
 const GROUPS_AT_ONCE: usize = 8;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Copy,
-    /// Strings need no expiry time.
-    Verify,
-}
-
 /// What a read has found besides the content.
 #[derive(Default)]
 pub(super) struct Findings {
@@ -64,11 +57,10 @@ impl NamedReader {
     pub(super) async fn read(
         &mut self,
         keys: Vec<Bytes>,
-        purpose: Purpose,
         chunks: mpsc::Sender<Op>,
     ) -> Result<Findings, ImportError> {
         let (strings, keys) = self.read_strings(keys, &chunks).await?;
-        let strings = strings.into_iter().filter(|_| purpose == Purpose::Copy).map(|key| (key, true));
+        let strings = strings.into_iter().map(|key| (key, true));
         let mut waiting = keys.into_iter().map(|key| (key, false)).chain(strings);
         let (mut running, mut findings) = (JoinSet::new(), Findings::default());
         loop {

@@ -6,14 +6,20 @@
 //!
 //! Sorted sets are read by score, because Kiwi counts up to an index from the start. For each page of a set, Kiwi reads
 //! the whole set and has no other way, and it counts through equal scores. Those pages are as large as a reply can be.
+//!
+//! The elements must match Kiwi's own count. But `SREM` and `ZREM` subtract a repeated member twice, so for those types
+//! the count is only a lower bound.
 
-use adapter_api::ImportError;
+use adapter_api::{ImportError, failpoint};
 use adapter_commands::command::adoption::Op;
 use adapter_pager::{Content, Pager};
 use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
 
+use super::keys::MAX_SCANS;
 use super::scan::{ReadError, SHRINK, Scanner, changed, import_error, send, unreadable};
+use crate::kiwi::client::Request;
 
 /// The number of elements in the first page, and the most in a page of a hash or a list.
 const FIRST: u64 = 64;
@@ -22,25 +28,35 @@ const MAX_PAGE_ELEMENTS: u64 = 10_000;
 const COSTLY_SET_MEMBERS: u64 = 10_000;
 
 impl Scanner {
-    /// Sends all elements of a collection.
+    /// Sends all elements of a collection, of which Kiwi counts `len`. Returns whether it has any.
     pub(super) async fn collection(
         &self,
         content: Content,
         key: &Bytes,
         len: u64,
         pieces: &mpsc::Sender<Op>,
-    ) -> Result<(), ImportError> {
+    ) -> Result<bool, ImportError> {
+        let mut scans = 1;
         let mut most =
             if matches!(content, Content::Hash | Content::List) { MAX_PAGE_ELEMENTS } else { u64::MAX };
         loop {
             match self.pages(content, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),
-                pages => return pages.map_err(|error| import_error(key, error)),
+                // Kiwi restarts a scan whose cursor the scans of clients have evicted.
+                Err(ReadError::Other(ImportError::Changed(_)))
+                    if content == Content::Hash
+                        && scans < MAX_SCANS
+                        && self.number("HLEN", key).await? == len.cast_signed() =>
+                {
+                    scans += 1;
+                }
+                pages => return pages.map(|found| found > 0).map_err(|error| import_error(key, error)),
             }
         }
     }
 
-    /// Reads pages of at most `most` elements. After a truncated page, `most` is what that page asked for.
+    /// Reads pages of at most `most` elements, and returns the number of elements. After a truncated page, `most` is what
+    /// that page asked for.
     async fn pages(
         &self,
         content: Content,
@@ -48,19 +64,21 @@ impl Scanner {
         len: u64,
         most: &mut u64,
         pieces: &mpsc::Sender<Op>,
-    ) -> Result<(), ReadError> {
-        send(pieces, Op::New(key.clone())).await.map_err(ReadError::Other)?;
+    ) -> Result<u64, ReadError> {
+        send(pieces, Op::New(key.clone())).await?;
+        let is_count_exact = matches!(content, Content::Hash | Content::List);
         let (mut pager, mut found) = (Pager::new(content, key.clone(), FIRST.min(*most)), 0);
         let (safe, mut element_bytes) = (self.page_bytes(false), 0);
         loop {
             let (count, start) = (pager.page_size, pager.position());
-            let expected = count.min(len - found);
+            let expected = if found < len { count.min(len - found) } else { count };
             let is_costly =
                 expected * element_bytes > safe as u64 || content == Content::Set && len > COSTLY_SET_MEMBERS;
             let _turn = if is_costly { Some(self.costly_page.lock().await) } else { None };
             let parts = self.page(key, &mut pager).await.inspect_err(|_| *most = expected)?;
-            let parts = parts.ok_or_else(|| ReadError::Other(malformed(key)))?;
-            self.send_page(content, key, &parts, pieces).await.map_err(ReadError::Other)?;
+            let parts = parts.ok_or_else(|| malformed(key))?;
+            self.send_page(content, key, &parts, pieces).await?;
+            failpoint::reached("adoption-paging");
             let elements = (parts.len() / content.width()) as u64;
             found += elements;
             if let Some(average) = (size(&parts) as u64).checked_div(elements) {
@@ -70,15 +88,26 @@ impl Scanner {
                 pager.page_size =
                     (self.page_bytes(rereads) as u64 / average).clamp(1, count * growth).min(*most);
             }
-            // Never ask past the end: Kiwi returns the last element.
-            if found == len && (pager.is_done() || !content.is_scanned()) {
-                return Ok(());
+            // Never ask past the end of a list: Kiwi returns the last element.
+            if found == len && (pager.is_done() || content == Content::List) {
+                return Ok(found);
             }
-            // Kiwi restarts a scan when it does not know the cursor.
-            if pager.is_done() || found > len || pager.position() <= start {
-                return Err(ReadError::Other(changed(key)));
+            if pager.is_done() && found > len && self.is_undercounted(content, key, found).await? {
+                return Ok(found);
+            }
+            if pager.is_done() || is_count_exact && found > len || pager.position() <= start {
+                return Err(changed(key).into());
             }
         }
+    }
+
+    /// Whether a collection can have `found` elements, although Kiwi counts fewer. `ZCOUNT` counts them anew.
+    async fn is_undercounted(&self, content: Content, key: &[u8], found: u64) -> Result<bool, ReadError> {
+        if content != Content::SortedSetByScore {
+            return Ok(content == Content::Set);
+        }
+        let counted = self.ask(key, Request::new(&[b"ZCOUNT", key, b"-inf", b"+inf"])).await?;
+        Ok(counted == BytesFrame::Integer(found.cast_signed()))
     }
 
     /// Sends a page in pieces.

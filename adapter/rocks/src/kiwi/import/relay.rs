@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter_api::{Claim, ImportError, Relayed, Reply};
-use adapter_commands::command::{self, adoption::LOADING};
+use adapter_commands::command::{self, adoption};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use redis_protocol::resp2::types::BytesFrame;
@@ -21,8 +21,15 @@ use crate::kiwi::ownership::Ownership;
 
 /// A held write returns to its node after this long, which then knows that this one is alive.
 const HOLD_REPORT: Duration = Duration::from_secs(1);
-/// Parts of the errors after which Kiwi may still execute a request.
-const UNSETTLED_ERRORS: [&str; 3] = ["timeout", "unavailable", "degraded"];
+/// A reply that pauses for this long is truncated.
+const MAX_REPLY_PAUSE: Duration = Duration::from_secs(2);
+const TRUNCATED: &str = "ERR Kiwi has run the command, but truncates a reply of this size; read the value in parts until \
+    `raft-proxy ctl adopt` completes";
+/// Kiwi's errors for an option that it lacks.
+const OPTION_ERRORS: [&str; 2] = ["ERR wrong number of arguments", "ERR syntax error"];
+
+/// Writes wait until this is dropped.
+pub(super) type Held<'r> = RwLockWriteGuard<'r, ()>;
 
 pub(crate) struct Relay {
     /// A pool of its own, so that clients do not queue behind the copy.
@@ -55,6 +62,7 @@ pub(super) struct Notes<'r>(&'r Relay);
 impl Relay {
     pub(crate) fn new(client: Client, settle_time: Duration, claim: Claim) -> Self {
         let state = Mutex::new(State { claim, ..State::default() });
+        let client = client.with_max_reply_pause(MAX_REPLY_PAUSE);
         Self { client, settle_time, writes: RwLock::default(), state, worker: Notify::new() }
     }
 
@@ -62,14 +70,15 @@ impl Relay {
         self.state.lock().claim
     }
 
-    /// Records what the worker has found. Returns what it must act on.
-    pub(in crate::kiwi) fn classify(&self, found: Ownership) -> Ownership {
+    /// Records what the worker has found, and whether it refuses that as another node's. Returns what it must act on.
+    pub(in crate::kiwi) fn classify(&self, found: Ownership, is_foreign: bool) -> Ownership {
         let mut state = self.state.lock();
         let found = if found == Ownership::Empty && state.is_pinned { Ownership::Unmarked } else { found };
         if found == Ownership::Unmarked {
             state.claim = Claim::Unowned;
         } else {
-            (state.claim, state.is_pinned, state.is_open) = (Claim::Claimed, false, false);
+            state.claim = if is_foreign { Claim::Foreign } else { Claim::Claimed };
+            (state.is_pinned, state.is_open) = (false, false);
             self.client.reset();
         }
         found
@@ -85,12 +94,12 @@ impl Relay {
     }
 
     /// Waits for the writes in flight, and holds later ones.
-    pub(super) async fn hold(&self) -> RwLockWriteGuard<'_, ()> {
+    pub(super) async fn hold(&self) -> Held<'_> {
         self.writes.write().await
     }
 
     /// The held writes, and all later commands, do not run.
-    pub(super) fn close(&self, _held: RwLockWriteGuard<'_, ()>) {
+    pub(super) fn close(&self, _held: Held<'_>) {
         self.state.lock().is_open = false;
     }
 
@@ -104,11 +113,15 @@ impl Relay {
     }
 
     pub(super) async fn run(self: &Arc<Self>, args: &[Bytes]) -> Relayed {
-        let args = borrow_args(args);
+        let mut args = Vec::from_iter(borrow_args(args));
         let spec = match command::resolve(&args) {
             Ok(spec) => spec,
             Err(stop) => return Relayed::Reply(stop.into()),
         };
+        // Kiwi counts a repeated member twice, and deletes the key when its count reaches 0.
+        if let ("srem" | "zrem", mut seen) = (spec.name, HashSet::new()) {
+            args.extract_if(2.., |member| !seen.insert(*member)).for_each(drop);
+        }
         let request = Request::new(&args);
         if !spec.handler.may_write() {
             return self.read(request).await;
@@ -117,7 +130,7 @@ impl Relay {
             spec.key_indices(&args).into_iter().map(|at| Bytes::copy_from_slice(args[at])).collect();
         // `FLUSHALL` may be meant for the empty cluster, and would delete the only copy.
         if keys.is_empty() {
-            return Relayed::Reply(LOADING.into());
+            return Relayed::Reply(adoption::not_yet(spec.name));
         }
         // The keys must be noted even if the caller stops waiting.
         tokio::spawn(Arc::clone(self).write(request, keys)).await.unwrap_or(Relayed::Unknown)
@@ -137,17 +150,28 @@ impl Relay {
         if !self.state.lock().begin_write(&keys) {
             return Relayed::NotRun;
         }
-        let outcome = self.outcome(self.client.call(request).await);
-        self.state.lock().end_write(keys, &outcome, Instant::now() + self.settle_time);
-        outcome
+        let answer = self.client.call(request).await;
+        let is_unsettled = answer
+            .as_ref()
+            .is_err_and(|error| error.is_runtime_error() || matches!(error, RequestError::NoAnswer { .. }));
+        self.state.lock().end_write(keys, is_unsettled.then(|| Instant::now() + self.settle_time));
+        self.outcome(answer)
     }
 
     fn outcome(&self, answer: Result<BytesFrame, RequestError>) -> Relayed {
         match answer {
             Ok(frame) => Relayed::Reply(reply_of(frame)),
-            Err(RequestError::Refused { error, .. }) if error.starts_with("ERR unknown command") => {
-                Relayed::Reply(LOADING.into())
+            Err(RequestError::Refused { error, request, .. }) if error.starts_with("ERR unknown command") => {
+                Relayed::Reply(adoption::not_yet(&request.to_lowercase()))
             }
+            Err(RequestError::Refused { error, .. })
+                if OPTION_ERRORS.iter().any(|text| error.starts_with(text)) =>
+            {
+                let cause =
+                    "until `raft-proxy ctl adopt` completes, it runs on Kiwi, which lacks many options";
+                Relayed::Reply(Reply::Error(format!("{error}; {cause}").into()))
+            }
+            Err(RequestError::Truncated { .. }) => Relayed::Reply(Reply::error(TRUNCATED)),
             Err(RequestError::Refused { error, .. }) => Relayed::Reply(Reply::Error(error.into())),
             Err(RequestError::NoAnswer { .. }) => {
                 self.client.reset();
@@ -178,17 +202,14 @@ impl State {
         self.is_open
     }
 
-    fn end_write(&mut self, keys: Vec<Bytes>, outcome: &Relayed, settles_at: Instant) {
+    /// A write that may still take effect has a time by which it settles.
+    fn end_write(&mut self, keys: Vec<Bytes>, settles_at: Option<Instant>) {
         for key in &keys {
             if let Some(count @ 2..) = self.in_flight.remove(key) {
                 self.in_flight.insert(key.clone(), count - 1);
             }
         }
-        let is_unsettled = match outcome {
-            Relayed::Reply(Reply::Error(text)) => UNSETTLED_ERRORS.iter().any(|part| text.contains(part)),
-            other => *other == Relayed::Unknown,
-        };
-        if is_unsettled {
+        if let Some(settles_at) = settles_at {
             let earlier =
                 self.unsettled.take().filter(|(_, until)| self.noted.is_some() || *until > Instant::now());
             let mut all = earlier.map(|(keys, _)| keys).unwrap_or_default();
@@ -271,12 +292,12 @@ mod tests {
     #[tokio::test]
     async fn a_key_is_covered_from_its_first_write_until_it_is_taken_after_the_last() {
         let (relay, keys) = (open_relay(), vec![Bytes::from_static(b"k")]);
-        let end = |outcome| relay.state.lock().end_write(keys.clone(), &outcome, Instant::now() + HOUR);
+        let end = |settles_at| relay.state.lock().end_write(keys.clone(), settles_at);
         assert!((0..2).all(|_| relay.state.lock().begin_write(&keys)));
         let notes = relay.begin_notes().unwrap();
-        end(Relayed::Reply(Reply::OK));
+        end(None);
         assert!(notes.take() == keys && notes.covers(b"k"));
-        end(Relayed::Reply(Reply::error("ERR set command timeout after 30s")));
+        end(Some(Instant::now() + HOUR));
         assert!(notes.take().is_empty() && notes.covers(b"k") && notes.is_unsettled());
         relay.note_exit();
         assert!(notes.take() == keys && !notes.covers(b"k") && !notes.is_unsettled());
@@ -286,8 +307,8 @@ mod tests {
     async fn an_empty_kiwi_is_claimed_unless_a_write_was_relayed() {
         let (unused, used) = (open_relay(), open_relay());
         assert!(used.state.lock().begin_write(&[]));
-        assert_eq!(used.classify(Ownership::Empty), Ownership::Unmarked);
-        assert_eq!(unused.classify(Ownership::Empty), Ownership::Empty);
+        assert_eq!(used.classify(Ownership::Empty, false), Ownership::Unmarked);
+        assert_eq!(unused.classify(Ownership::Empty, false), Ownership::Empty);
         assert!(used.is_open() && !unused.state.lock().begin_write(&[]));
     }
 }

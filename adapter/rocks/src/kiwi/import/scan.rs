@@ -1,5 +1,6 @@
 //! Reading one key from Kiwi, with requests small enough for complete replies.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,8 +28,16 @@ pub(super) const SHRINK: u64 = 8;
 pub(super) enum ReadError {
     /// The reply was not complete.
     Truncated,
+    /// Kiwi has executed the request, and answered with this error.
+    Refused(String),
     /// Anything else.
     Other(ImportError),
+}
+
+impl From<ImportError> for ReadError {
+    fn from(error: ImportError) -> Self {
+        Self::Other(error)
+    }
 }
 
 /// Reads keys from Kiwi. Cheap to clone.
@@ -36,6 +45,8 @@ pub(super) enum ReadError {
 pub(super) struct Scanner {
     client: Arc<Client>,
     pub(super) progress: Arc<Progress>,
+    /// For temporary files.
+    pub(super) directory: Arc<Path>,
     answer_timeout: Duration,
     large_reply: usize,
     /// Held for a page that takes much memory, or much of Kiwi's time. Kiwi executes one request at a time, so
@@ -44,10 +55,10 @@ pub(super) struct Scanner {
 }
 
 impl Scanner {
-    pub(super) fn new(client: Arc<Client>, progress: Arc<Progress>) -> Self {
+    pub(super) fn new(client: Arc<Client>, progress: Arc<Progress>, directory: Arc<Path>) -> Self {
         let answer_timeout = ANSWER_TIMEOUT.min(client.timeout() * 3 / 4);
         let large_reply = client.large_reply();
-        Self { client, progress, answer_timeout, large_reply, costly_page: Arc::default() }
+        Self { client, progress, directory, answer_timeout, large_reply, costly_page: Arc::default() }
     }
 
     /// Bytes of values to ask for in one reply.
@@ -61,13 +72,11 @@ impl Scanner {
         match timeout(self.answer_timeout, self.client.call(request)).await {
             Err(_) => Err(ReadError::Truncated),
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(RequestError::Refused { error, .. }))
-                if ["WRONGTYPE", "Key not found", "key does not exist"]
-                    .iter()
-                    .any(|part| error.contains(part)) =>
-            {
-                Err(ReadError::Other(changed(key)))
+            Ok(Err(failure)) if failure.is_wrong_type() || failure.is_missing_key() => {
+                Err(changed(key).into())
             }
+            Ok(Err(failure)) if failure.is_runtime_error() => Err(ReadError::Other(failure.into())),
+            Ok(Err(RequestError::Refused { error, .. })) => Err(ReadError::Refused(error)),
             Ok(Err(failure)) => Err(ReadError::Other(failure.into())),
         }
     }
@@ -87,7 +96,7 @@ impl Scanner {
         }
     }
 
-    /// Sends a key's content and expiry time. Returns false if the key has expired.
+    /// Sends a key's content and expiry time. Returns false if the key has expired, or has no elements.
     pub(super) async fn key(
         &self,
         kind: Kind,
@@ -100,15 +109,16 @@ impl Scanner {
         }
         let deadline = u64::try_from(left).ok().map(|left| unix_ms().saturating_add(left));
         match (self.content(kind, key, &pieces).await, deadline) {
-            (Ok(()), Some(at)) => send(&pieces, Op::Deadline(key.clone(), at)).await.map(|()| true),
+            (Ok(true), Some(at)) => send(&pieces, Op::Deadline(key.clone(), at)).await.map(|()| true),
             (Err(_), Some(_)) if self.number("EXISTS", key).await? == 0 => {
                 send(&pieces, Op::New(key.clone())).await.map(|()| false)
             }
-            (read, _) => read.map(|()| true),
+            (read, _) => read,
         }
     }
 
-    async fn content(&self, kind: Kind, key: &Bytes, pieces: &mpsc::Sender<Op>) -> Result<(), ImportError> {
+    /// Returns whether there is any.
+    async fn content(&self, kind: Kind, key: &Bytes, pieces: &mpsc::Sender<Op>) -> Result<bool, ImportError> {
         let command = match kind {
             Kind::String => "STRLEN",
             Kind::List => "LLEN",
@@ -119,13 +129,14 @@ impl Scanner {
             // Unreachable: these types are not in `KINDS`.
             Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => "XLEN",
         };
-        let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
+        // Kiwi's count of a set or a sorted set can be negative.
+        let len = u64::try_from(self.number(command, key).await?).unwrap_or(0);
         self.progress.add_key();
         match Content::of_type(kind.name()) {
-            Some(Content::String) => self.string(key, len, pieces).await,
+            Some(Content::String) => self.string(key, len, pieces).await.map(|()| true),
             Some(Content::SortedSet) => self.collection(Content::SortedSetByScore, key, len, pieces).await,
             Some(content) => self.collection(content, key, len, pieces).await,
-            None => self.vectors(key, len, pieces).await,
+            None => self.vectors(key, len, pieces).await.map(|()| len > 0),
         }
     }
 
@@ -166,6 +177,7 @@ pub(super) async fn send(pieces: &mpsc::Sender<Op>, piece: Op) -> Result<(), Imp
 pub(super) fn import_error(key: &[u8], error: ReadError) -> ImportError {
     match error {
         ReadError::Other(error) => error,
+        ReadError::Refused(error) => unreadable(key, format!("Kiwi cannot read it: {error}")),
         ReadError::Truncated => unreadable(
             key,
             "Kiwi does not return it completely; first remove or shrink any value that is larger than Kiwi \

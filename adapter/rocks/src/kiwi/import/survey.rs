@@ -5,22 +5,23 @@ use adapter_api::{ImportError, ImportSurvey};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::scan::Scanner;
+use super::keys::KeyList;
+use super::scan::{Scanner, unreadable};
 use super::{KEYS_AT_ONCE, KINDS};
 
 /// The most obstacles that are listed. The rest are counted.
 const MAX_LISTED: usize = 1000;
 
 impl Scanner {
-    /// The vector sets beyond Kiwi's limits. Reads no values.
-    pub(super) async fn unlistable_vector_sets(&self) -> Result<Vec<String>, ImportError> {
+    /// The obstacles that can be found without reading values: the `reserved` keys, and vector sets beyond Kiwi's limits.
+    pub(super) async fn obstacles(&self, reserved: &[Bytes]) -> Result<Vec<String>, ImportError> {
         let list = |scanner: Self, _, key: Bytes| async move {
             match scanner.number("VCARD", &key).await? {
                 0 => Ok(0),
                 len => scanner.vector_names(&key, len.unsigned_abs()).await.map(|_| 0),
             }
         };
-        Ok(self.examine(&[Kind::VectorSet], list).await?.obstacles)
+        Ok([self.examine(&[Kind::VectorSet], list).await?.obstacles, name_reserved(reserved)].concat())
     }
 
     /// Reads every key.
@@ -37,17 +38,19 @@ impl Scanner {
             read.map(|_| bytes)
         };
         let mut survey = self.examine(&KINDS, measure).await?;
-        survey.obstacles.extend(self.unknown_types().await?);
+        let all = self.list(None).await?;
+        survey.obstacles.extend(name_reserved(&all.reserved));
+        survey.obstacles.extend(self.unknown_types(all).await?);
         Ok(survey)
     }
 
-    async fn unknown_types(&self) -> Result<Vec<String>, ImportError> {
-        let (all, mut known, mut obstacles) = (self.count(None).await?, 0, Vec::new());
+    async fn unknown_types(&self, all: KeyList) -> Result<Vec<String>, ImportError> {
+        let (mut known, mut obstacles) = (0, Vec::new());
         for kind in KINDS {
-            known += self.count(Some(kind)).await?;
+            known += self.list(Some(kind)).await?.remaining;
         }
-        if all > known {
-            obstacles.extend(self.unsupported_keys().await?.iter().map(ImportError::to_string));
+        if all.remaining > known {
+            obstacles.extend(self.unsupported_keys(all).await?.iter().map(ImportError::to_string));
         }
         abridge(&mut obstacles);
         Ok(obstacles)
@@ -68,6 +71,14 @@ impl Scanner {
         abridge(&mut survey.obstacles);
         Ok(survey)
     }
+}
+
+fn name_reserved(keys: &[Bytes]) -> Vec<String> {
+    let obstacle =
+        |key: &Bytes| unreadable(key, "its name is reserved; delete it on Kiwi".to_owned()).to_string();
+    let mut obstacles = keys.iter().map(obstacle).collect();
+    abridge(&mut obstacles);
+    obstacles
 }
 
 /// Adds the result of one check.

@@ -27,7 +27,7 @@ impl Scanner {
         let request = Request::new(&[b"VSIM", key, b"FP32", &query, b"COUNT", len.to_string().as_bytes()]);
         let reply = match self.ask(key, request).await {
             // Kiwi has just answered `VDIM`, so one of its search limits is the cause.
-            Err(ReadError::Other(ImportError::Unreachable(error))) => {
+            Err(ReadError::Refused(error)) => {
                 let advice = format!(
                     "restart Kiwi with vector-max-k {len}, and vector-flat-* limits that allow a full scan"
                 );

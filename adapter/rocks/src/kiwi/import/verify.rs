@@ -1,4 +1,4 @@
-//! Compares the copy in the index with Kiwi. A difference must be explained by a relayed write or by expiry.
+//! Compares the copy in the index with Kiwi: types, content and expiry times. A difference must be explained by a relayed write or by expiry.
 
 use std::collections::HashMap;
 
@@ -11,69 +11,92 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::fingerprint::KeyContent;
-use super::keys::{PAGE_KEYS, all_keys};
+use super::keys::PAGE_KEYS;
 use super::live::{LiveCopy, QUEUED_CHUNKS, written_directly};
-use super::named::Purpose;
 use crate::embedded::keyspace::view::View;
 
 /// Kiwi and the cluster expire a key at slightly different times. One that differs so near its end is copied again.
 const EXPIRY_MARGIN_MS: u64 = 60_000;
+/// An expiry time is read as a duration, so two readings differ by Kiwi's latency. Beyond this, it is copied again.
+const EXPIRY_PRECISION_MS: u64 = 1000;
 const STRING_STEP: usize = 1 << 20;
 
-struct Copied {
-    key: Bytes,
-    meta: Meta,
+/// A key as the index or Kiwi has it.
+struct Summary {
+    kind: Kind,
     digest: [u128; 2],
+    deadline: Option<u64>,
+}
+
+/// Keys, each with its copy if it has one.
+type Copies = Vec<(Bytes, Option<Summary>)>;
+
+#[derive(Debug, PartialEq, Eq)]
+enum Difference {
+    None,
+    /// Expiry or Kiwi's latency can explain it.
+    Timing,
+    Written,
+}
+
+fn difference(copied: Option<&Summary>, found: Option<&Summary>, now_ms: u64) -> Difference {
+    match (copied, found) {
+        (None, None) => Difference::None,
+        (Some(copied), Some(found)) if (copied.kind, copied.digest) == (found.kind, found.digest) => {
+            let [copied, found] = [copied, found].map(|key| key.deadline.unwrap_or(u64::MAX));
+            match copied.abs_diff(found) {
+                0..EXPIRY_PRECISION_MS => Difference::None,
+                EXPIRY_PRECISION_MS..EXPIRY_MARGIN_MS => Difference::Timing,
+                _ => Difference::Written,
+            }
+        }
+        (Some(key), _) | (_, Some(key)) if key.deadline.is_some_and(|at| at < now_ms + EXPIRY_MARGIN_MS) => {
+            Difference::Timing
+        }
+        _ => Difference::Written,
+    }
 }
 
 impl LiveCopy<'_> {
-    /// Finds the copied keys that Kiwi no longer has, or has with other content.
+    /// Finds the copied keys that Kiwi no longer has, or has with other content or another expiry time.
     pub(super) async fn verify_values(&mut self) -> Result<(), ImportError> {
         let mut next = Some(Point(0));
         while let Some(from) = next.take() {
             let page = self.read_index(|index| copied_page(index, from, &mut next))?;
-            let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-            let keys = page.iter().map(|copied| copied.key.clone()).collect();
-            let (read, found) =
-                tokio::join!(self.reader.read(keys, Purpose::Verify, sender), contents(chunks));
-            read?;
-            for Copied { key, meta, digest } in page {
-                let is_equal = found
-                    .get(&key)
-                    .is_some_and(|(kind, content)| (*kind, content.digest()) == (meta.kind, digest));
-                if !is_equal {
-                    self.explain(key, meta.deadline.is_some_and(|at| at < unix_ms() + EXPIRY_MARGIN_MS))?;
-                }
-            }
-            self.limit_notes().await?;
+            self.compare(page).await?;
         }
         Ok(())
     }
 
     /// Finds the keys that only Kiwi has.
     pub(super) async fn verify_names(&mut self) -> Result<(), ImportError> {
-        let mut pager = all_keys(None);
-        while !pager.is_done() {
-            let keys = self.reader.scanner.next_page(&mut pager).await?;
-            let metas: Vec<_> = self.read_index(|index| keys.iter().map(|key| index.meta(key)).collect())?;
-            for (key, meta) in keys.into_iter().zip(metas) {
+        let mut keys = self.reader.scanner.list(None).await?;
+        while let Some(page) = keys.next_page()? {
+            let metas: Vec<_> = self.read_index(|index| page.iter().map(|key| index.meta(key)).collect())?;
+            let mut missing = Copies::new();
+            for (key, meta) in page.into_iter().zip(metas) {
                 self.reader.scanner.progress.add_key();
-                if meta.is_none() && !self.notes.covers(&key) {
-                    let left = self.reader.scanner.number("PTTL", &key).await?;
-                    self.explain(key, left != -1 && left < EXPIRY_MARGIN_MS as i64)?;
-                }
+                missing.extend((meta.is_none() && !self.notes.covers(&key)).then_some((key, None)));
             }
-            self.limit_notes().await?;
+            self.compare(missing).await?;
         }
         Ok(())
     }
 
-    fn explain(&self, key: Bytes, is_expiring: bool) -> Result<(), ImportError> {
-        if !is_expiring && !self.notes.covers(&key) {
-            return Err(written_directly(&key));
+    /// Reads these keys from Kiwi. One that differs from its copy is noted, or fails the adoption.
+    async fn compare(&mut self, copies: Copies) -> Result<(), ImportError> {
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+        let keys = copies.iter().map(|(key, _)| key.clone()).collect();
+        let (read, found) = tokio::join!(self.reader.read(keys, sender), summaries(chunks));
+        read?;
+        for (key, copied) in copies {
+            match difference(copied.as_ref(), found.get(&key), unix_ms()) {
+                Difference::None => {}
+                Difference::Written if !self.notes.covers(&key) => return Err(written_directly(&key)),
+                _ => self.notes.add(key),
+            }
         }
-        self.notes.add(key);
-        Ok(())
+        self.limit_notes().await
     }
 
     fn read_index<T>(&self, read: impl FnOnce(&dyn Keyspace) -> Outcome<T>) -> Result<T, ImportError> {
@@ -82,16 +105,19 @@ impl LiveCopy<'_> {
     }
 }
 
-/// The type and the content of each key that exists.
-async fn contents(mut chunks: mpsc::Receiver<Op>) -> HashMap<Bytes, (Kind, KeyContent)> {
-    let mut found = HashMap::new();
+/// Of each key that exists.
+async fn summaries(mut chunks: mpsc::Receiver<Op>) -> HashMap<Bytes, Summary> {
+    let (mut found, mut deadlines) = (HashMap::new(), HashMap::new());
     while let Some(chunk) = chunks.recv().await {
         let (key, kind) = match &chunk {
             Op::New(key) => {
                 found.remove(key);
                 continue;
             }
-            Op::Deadline(..) => continue,
+            Op::Deadline(key, at) => {
+                deadlines.insert(key.clone(), *at);
+                continue;
+            }
             Op::Piece(key, ..) => (key, Kind::String),
             Op::Fields(key, _) => (key, Kind::Hash),
             Op::Members(key, _) => (key, Kind::Set),
@@ -101,11 +127,15 @@ async fn contents(mut chunks: mpsc::Receiver<Op>) -> HashMap<Bytes, (Kind, KeyCo
         };
         found.entry(key.clone()).or_insert_with(|| (kind, KeyContent::default())).1.add(chunk);
     }
-    found
+    let summary = |(key, (kind, content)): (Bytes, (Kind, KeyContent))| {
+        let deadline = deadlines.remove(&key);
+        (key, Summary { kind, digest: content.digest(), deadline })
+    };
+    found.into_iter().map(summary).collect()
 }
 
 /// Sets `next` unless this page is the last.
-fn copied_page(index: &dyn Keyspace, from: Point, next: &mut Option<Point>) -> Outcome<Vec<Copied>> {
+fn copied_page(index: &dyn Keyspace, from: Point, next: &mut Option<Point>) -> Outcome<Copies> {
     let mut keys = Vec::new();
     index.visit_keys(from, &mut |point, key, meta| {
         if keys.len() >= PAGE_KEYS && point > from {
@@ -115,9 +145,11 @@ fn copied_page(index: &dyn Keyspace, from: Point, next: &mut Option<Point>) -> O
         keys.extend((!key.starts_with(RESERVED)).then(|| (Bytes::copy_from_slice(key), *meta)));
         Flow::Continue(())
     })?;
-    keys.into_iter()
-        .map(|(key, meta)| Ok(Copied { digest: content_of(index, &key, &meta)?.digest(), key, meta }))
-        .collect()
+    let copy = |(key, meta): (Bytes, Meta)| {
+        let digest = content_of(index, &key, &meta)?.digest();
+        Ok((key, Some(Summary { kind: meta.kind, digest, deadline: meta.deadline })))
+    };
+    keys.into_iter().map(copy).collect()
 }
 
 #[allow(clippy::unit_arg, reason = "each visitor adds one item and continues")]
@@ -142,4 +174,18 @@ fn content_of(index: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<KeyConte
         Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => Ok(()),
     }?;
     Ok(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expiry_times_may_differ_only_by_latency() {
+        let key = |deadline| Summary { kind: Kind::String, digest: [0; 2], deadline };
+        let from_copy = |deadline| difference(Some(&key(Some(0))), Some(&key(deadline)), 0);
+        assert_eq!([999, 1000].map(Some).map(from_copy), [Difference::None, Difference::Timing]);
+        assert_eq!([59_999, 60_000].map(Some).map(from_copy), [Difference::Timing, Difference::Written]);
+        assert_eq!(from_copy(None), Difference::Written);
+    }
 }

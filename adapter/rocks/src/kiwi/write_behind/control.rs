@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use super::detach::DetachRequest;
 use super::failures::Failures;
 use crate::kiwi::connection_state::LossReport;
+use crate::kiwi::direct_clients::Lingering;
 use crate::kiwi::progress::Progress;
 use crate::kiwi::snapshot_gate::SnapshotGate;
 
@@ -39,6 +40,7 @@ pub(crate) struct Control {
     pub(crate) written_bytes: AtomicU64,
     pub(crate) progress: Arc<Progress>,
     pub(crate) failures: Failures,
+    pub(crate) direct_clients: Lingering,
     pub(crate) gate: SnapshotGate,
     pub(crate) losses: LossReport,
     /// The cluster, once this node is a member.

@@ -25,15 +25,19 @@ impl Worker {
         let will_be_emptied = state.awaits_refill();
         let (found, mut lineage) =
             self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
-        let found = self.relay.classify(found);
+        let is_inherited = state.sequence == 0 && self.inherits(lineage.as_ref());
+        let is_foreign = match found {
+            Ownership::Foreign(_) => !is_inherited,
+            Ownership::Ahead(_) => !will_be_emptied,
+            _ => false,
+        };
+        let found = self.relay.classify(found, is_foreign);
         let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted | Ownership::HalfAdopted);
         // No value on Kiwi is needed after a clear. A crash may still lose the clear, so the markers stay behind
         // until Kiwi is emptied.
         let is_cleared = !state.lost && store.dirty_log().is_some_and(|log| log.queue().is_cleared());
         match found {
-            Ownership::Foreign(_) if state.sequence == 0 && self.inherits(lineage.as_ref()) => {
-                self.reclaim(&store)?
-            }
+            Ownership::Foreign(_) if is_inherited => self.reclaim(&store)?,
             Ownership::Foreign(reason) => return Err(self.refuse(&store, will_be_emptied, reason)),
             Ownership::Unmarked => return Err(self.refuse(&store, will_be_emptied, UNMARKED.to_owned())),
             Ownership::Empty if will_be_emptied || is_cleared => {

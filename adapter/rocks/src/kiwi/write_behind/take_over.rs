@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use adapter_api::keyspace::Kind;
-use adapter_api::{Adapter, RESERVED, failpoint};
-use adapter_commands::command::adoption::State;
-use bytes::Bytes;
+use adapter_api::{RESERVED, failpoint};
+use adapter_commands::command::adoption;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::task::JoinSet;
 
@@ -22,7 +21,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::flush_batch::{FlushBatch, KeyState};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::worker_state::Refill;
-use crate::kiwi::client::{Request, RequestError};
+use crate::kiwi::client::{Client, Request, RequestError};
 use crate::kiwi::ownership;
 
 impl Worker {
@@ -64,8 +63,7 @@ impl Worker {
 
     /// Whether an adoption has loaded all data, and clients cannot use it yet.
     fn is_fully_loaded(&self) -> bool {
-        let read = self.index.read(0, vec![Bytes::from_static(b"raft.adoption")], 0);
-        State::from_reply(&self.runtime.block_on(read).reply).is_some_and(|state| state.complete)
+        matches!(self.runtime.block_on(adoption::read(&*self.index)), Ok(Some(state)) if state.complete)
     }
 
     /// Records the placements of all keys. Returns the keys of the lists.
@@ -73,13 +71,18 @@ impl Worker {
         let (mut lists, mut from) = (Vec::new(), Some(Vec::new()));
         while let Some(start) = from {
             let (keys, next) = batch.keys_page(&start)?;
-            let (mut placements, mut expiring) = (Vec::new(), Vec::new());
+            let mut placing = JoinSet::new();
             for (_, key) in keys.into_iter().filter(|(_, key)| !key.starts_with(RESERVED)) {
-                let Some(placement) = placement_of(&batch.key_state(&key)?) else { continue };
-                let group = if batch.has_deadline(&key)? { &mut expiring } else { &mut placements };
-                group.push((key, Some(placement)));
+                let (state, expires) = (batch.key_state(&key)?, batch.has_deadline(&key)?);
+                if let (Some(placement), KeyState::Content { len, .. }) = (placement_of(&state), state) {
+                    placing.spawn_on(
+                        place(Arc::clone(&self.client), key, placement, len, expires),
+                        &self.runtime,
+                    );
+                }
             }
-            placements.extend(self.runtime.block_on(self.persist(expiring))?);
+            let placed = self.runtime.block_on(placing.join_all()).into_iter().filter_map(Result::transpose);
+            let placements: Vec<_> = placed.collect::<Result<_, _>>()?;
             batch.store().set_placements(&placements)?;
             let is_list = |placement: &Placement| placement.kind == Kind::List;
             lists.extend(
@@ -88,23 +91,6 @@ impl Worker {
             from = next;
         }
         Ok(lists)
-    }
-
-    /// Removes the expiry times of keys on Kiwi. Returns those that had not expired there yet.
-    async fn persist<T: Send + 'static>(
-        &self,
-        keys: Vec<(Vec<u8>, T)>,
-    ) -> Result<Vec<(Vec<u8>, T)>, RequestError> {
-        let mut asking = JoinSet::new();
-        for (key, with) in keys {
-            let client = Arc::clone(&self.client);
-            asking.spawn(async move {
-                let requests = vec![Request::new(&[b"PERSIST", &key]), Request::new(&[b"EXISTS", &key])];
-                let exists = client.call_all(requests).await?.pop() == Some(BytesFrame::Integer(1));
-                Ok(exists.then_some((key, with)))
-            });
-        }
-        asking.join_all().await.into_iter().filter_map(Result::transpose).collect()
     }
 
     /// Evicts list elements, which cannot be written over themselves in batches. Must precede the first flush.
@@ -119,6 +105,32 @@ impl Worker {
         }
         Ok(())
     }
+}
+
+/// Removes a key's expiry time on Kiwi, and returns its placement unless it has expired there. A set or sorted set that
+/// Kiwi has miscounted is written anew, because Kiwi would delete it too early.
+async fn place(
+    client: Arc<Client>,
+    key: Vec<u8>,
+    mut placement: Placement,
+    len: u64,
+    expires: bool,
+) -> Result<Option<(Vec<u8>, Option<Placement>)>, RequestError> {
+    if expires {
+        let requests = vec![Request::new(&[b"PERSIST", &key]), Request::new(&[b"EXISTS", &key])];
+        if client.call_all(requests).await?.pop() != Some(BytesFrame::Integer(1)) {
+            return Ok(None);
+        }
+    }
+    if matches!(placement.kind, Kind::Set | Kind::SortedSet) {
+        let command = if placement.kind == Kind::Set { b"SCARD" } else { b"ZCARD" };
+        match client.call(Request::new(&[command, &key])).await {
+            Ok(count) if count == BytesFrame::Integer(len.cast_signed()) => {}
+            Err(error) if !error.is_missing_key() && !error.is_wrong_type() => return Err(error),
+            _ => placement = Placement::UNKNOWN,
+        }
+    }
+    Ok(Some((key, Some(placement))))
 }
 
 /// The placement of an adopted key. Short strings have no placement: writing one also removes its expiry time.

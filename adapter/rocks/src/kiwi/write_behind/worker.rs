@@ -118,6 +118,7 @@ impl Worker {
             }
             error => (ConnectionState::Down(error.to_string()), "the storage cannot be used"),
         };
+        self.control.direct_clients.clear();
         let changed = self.connection.send_if_modified(|connection| {
             let changed = std::mem::discriminant(connection) != std::mem::discriminant(&next);
             *connection = next;
@@ -174,6 +175,7 @@ impl Worker {
             self.repair_reported(&store)?;
             if verified_at.elapsed() >= IDLE_CHECK {
                 self.verify_ownership()?;
+                self.runtime.block_on(self.control.direct_clients.update(&self.client));
                 self.fetcher.cache().unpin_expired();
                 // Not during a refill or with a backlog, when many more evictions follow.
                 if store.dirty_names() < SEGMENT_NAMES && store.worker_state()?.refill.is_none() {
@@ -183,6 +185,9 @@ impl Worker {
             }
             if let Some(pass) = restoring.take() {
                 restoring = self.runtime.block_on(pass.advance(&self.index, &self.fetcher))?;
+            }
+            if self.is_dry_run_due() {
+                self.detach(&store)?;
             }
             session.budget.is_unlimited = self.is_draining();
             let is_archiving =

@@ -16,7 +16,7 @@ pub(super) fn write(keyspace: &dyn Keyspace, exports: &[Export], path: &Path) ->
     let unfinished = durable_file::unfinished(path);
     let mut file = BufWriter::new(File::create(&unfinished)?);
     let mut selected = None;
-    for Export { database, key, deadline } in exports {
+    for Export { database, key, deadline, .. } in exports {
         if selected.replace(*database) != Some(*database) {
             keyspace.select(*database);
             file.write_all(&Request::new(&[b"SELECT", database.to_string().as_bytes()]).encode())?;

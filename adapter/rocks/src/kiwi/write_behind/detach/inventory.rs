@@ -1,6 +1,7 @@
 //! Classifies the index's keys into those that Kiwi must hold and those that must be exported.
 
 use std::collections::HashMap;
+use std::fmt;
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::{Kind, MAX_DATABASES};
@@ -10,7 +11,7 @@ use adapter_commands::command::vector::records::Record;
 use super::vectors::Fit;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
-use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent};
+use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent, SMALL_SCORE};
 use crate::kiwi::progress::Progress;
 
 /// A key that Kiwi cannot hold, or not in full.
@@ -18,6 +19,15 @@ pub(super) struct Export {
     pub(super) database: u8,
     pub(super) key: Vec<u8>,
     pub(super) deadline: Option<u64>,
+    /// What Kiwi lacks.
+    lacking: &'static str,
+}
+
+impl fmt::Display for Export {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "'{}' ({}", self.key.escape_ascii(), self.lacking)?;
+        if self.database == 0 { write!(f, ")") } else { write!(f, " {})", self.database) }
+    }
 }
 
 /// What the items of one key have shown.
@@ -27,6 +37,7 @@ struct Scanned {
     /// The earliest deadline of its fields.
     field_deadline: Option<u64>,
     has_infinite_score: bool,
+    has_small_score: bool,
     vector_fit: Fit,
     /// The members of a set or a sorted set.
     members: u64,
@@ -45,6 +56,7 @@ impl Scanned {
                 self.content.scored(member, score);
                 self.members += 1;
                 self.has_infinite_score |= score.is_infinite();
+                self.has_small_score |= score.abs() < SMALL_SCORE;
             }
             Item::Field(field, value) => self.content.entry(field, value),
             Item::TimedField(field, value, deadline) => {
@@ -70,6 +82,8 @@ pub(super) struct Inventory<'p> {
     pub(super) exports: Vec<Export>,
     /// The sets and sorted sets of which the fingerprint has only the size.
     pub(super) large_sets: Vec<(Kind, Vec<u8>)>,
+    /// The sorted sets whose scores may not be exact on Kiwi.
+    pub(super) inexact_sets: Vec<Vec<u8>>,
     /// The vector sets to write to Kiwi. They are not in the fingerprint.
     pub(super) vector_sets: Vec<Vec<u8>>,
     /// By stored name, when a key or its first field expires.
@@ -85,6 +99,7 @@ impl<'p> Inventory<'p> {
         Self {
             progress,
             large_sets: Vec::new(),
+            inexact_sets: Vec::new(),
             fingerprint: Fingerprint::default(),
             deadlines: Vec::new(),
             exports: Vec::new(),
@@ -102,7 +117,8 @@ impl<'p> Inventory<'p> {
     }
 
     fn add_key(&mut self, head: KeyHead, key: Vec<u8>, scanned: Scanned) {
-        let Scanned { content, field_deadline, has_infinite_score, vector_fit, members } = scanned;
+        let Scanned { content, field_deadline, has_infinite_score, has_small_score, vector_fit, members } =
+            scanned;
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
         }
@@ -118,12 +134,20 @@ impl<'p> Inventory<'p> {
             } else {
                 self.fingerprint.add(head.kind, &key, &content);
             }
+            self.inexact_sets.extend(has_small_score.then(|| key.clone()));
             self.deadlines.extend(head.deadline.map(|deadline| (key.clone(), deadline)));
         }
-        let is_whole =
-            is_on_kiwi && field_deadline.is_none() && !has_infinite_score && vector_fit == Fit::Whole;
-        if !is_whole && self.database < MAX_DATABASES {
-            self.exports.push(Export { database: self.database, key, deadline: head.deadline });
+        let lacking = match vector_fit {
+            _ if self.database != 0 => "database",
+            Fit::Nothing => "the size of its vectors or names",
+            Fit::VectorsOnly => "attributes or a projection",
+            Fit::Whole if !is_on_kiwi => head.kind.name(),
+            Fit::Whole if field_deadline.is_some() => "expiring fields",
+            Fit::Whole if has_infinite_score => "infinite scores",
+            Fit::Whole => return,
+        };
+        if self.database < MAX_DATABASES {
+            self.exports.push(Export { database: self.database, key, deadline: head.deadline, lacking });
         }
     }
 }

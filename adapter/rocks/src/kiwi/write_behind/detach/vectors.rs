@@ -9,6 +9,7 @@ use adapter_commands::command::vector::{math, visit_all};
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::task::JoinSet;
 
+use super::AT_ONCE;
 use crate::kiwi::client::{Request, numbers};
 use crate::kiwi::write_behind::Worker;
 use crate::kiwi::write_behind::error::FlushError;
@@ -16,8 +17,6 @@ use crate::kiwi::write_behind::error::FlushError;
 /// Kiwi's default limits.
 const MAX_DIMENSION: u32 = 4096;
 const MAX_NAME_BYTES: usize = 1 << 20;
-/// Elements that are written concurrently: one of Kiwi's batches.
-const AT_ONCE: usize = 100;
 /// The longest component in a reply to `VEMB`.
 const MAX_COMPONENT_BYTES: usize = 72;
 
