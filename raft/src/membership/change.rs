@@ -103,6 +103,8 @@ pub(crate) enum TransferError {
     NoSuchNode,
     #[error("node {0} is a learner: it cannot lead")]
     Learner(NodeId),
+    #[error("node {0} cannot lead, because it cannot use its storage")]
+    StorageDown(NodeId),
     #[error("there is no other voter that could lead")]
     NobodyElse,
     #[error("a leadership transfer is already in progress")]
@@ -120,9 +122,10 @@ impl From<TransferError> for ChangeError {
             TransferError::NoSuchNode => Self::NoSuchNode,
             TransferError::TimedOut => Self::TransferTimedOut,
             TransferError::Different => Self::DifferentLeader,
-            other @ (TransferError::Learner(_) | TransferError::NobodyElse | TransferError::InProgress) => {
-                Self::Refused(other.to_string())
-            }
+            other @ (TransferError::Learner(_)
+            | TransferError::StorageDown(_)
+            | TransferError::NobodyElse
+            | TransferError::InProgress) => Self::Refused(other.to_string()),
         }
     }
 }

@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -51,6 +52,8 @@ const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(300);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The interval for polling replication progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How often, and at which interval, a target is asked for its storage, which may be about to connect.
+const STORAGE_CHECKS: (u32, Duration) = (10, Duration::from_millis(200));
 
 /// The two parts of [`QUIESCE_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
 /// the target's acknowledgements.
@@ -118,6 +121,20 @@ impl<C: Consensus> Transfer<C> {
         timeout_at(deadline, self.near(target)).await.map_err(|_| TransferError::TimedOut)??;
         self.hand_over(target, manner).await?;
         Ok(target)
+    }
+
+    /// Refuses a target that reports an unusable storage: it would give up leadership again at once.
+    pub(crate) async fn check_storage(&self, target: NodeId) -> Result<(), TransferError> {
+        let ((attempts, interval), other) = (STORAGE_CHECKS, (target != self.id).then_some(target));
+        for _ in 0..attempts {
+            let answers = self.leadership.ask_all(other, path::STATUS, Bytes::new(), STATUS_TIMEOUT).await;
+            let report = answers.first().and_then(|(_, answer)| wire::decode_status(answer).ok());
+            if report.is_none_or(|report| report.status.storage.ok) {
+                return Ok(());
+            }
+            sleep(interval).await;
+        }
+        Err(TransferError::StorageDown(target))
     }
 
     /// Stops all appends, and returns the successor that the others elect. This node remains leader if they elect none.

@@ -73,7 +73,12 @@ impl Changes {
     }
 
     pub(super) async fn transfer_here(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        Ok(self.replica.transfer.run(target, self.replica.request_timeout(), TransferMode::Orderly).await?)
+        let transfer = &self.replica.transfer;
+        let target = if target.is_some() { target } else { transfer.successors().await.first().copied() };
+        if let Some(target) = target {
+            transfer.check_storage(target).await?;
+        }
+        Ok(transfer.run(target, self.replica.request_timeout(), TransferMode::Orderly).await?)
     }
 
     /// Admits a node that has no data and no cluster.
