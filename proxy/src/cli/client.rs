@@ -1,7 +1,7 @@
 //! Adapts the RESP client to the command line: login flags, one deadline per call, and errors worded for operators.
 
 use std::io::{self, BufReader, ErrorKind, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
@@ -14,12 +14,6 @@ pub(super) use crate::resp::client::Login;
 use crate::resp::client::{Connection, Value, read_reply};
 
 impl Login {
-    /// TLS with this CA, and no credentials.
-    pub(super) fn by(ca: &Path) -> Result<Self, Failure> {
-        let tls = tls::client::Client::new(ca, None).map_err(Failure::because("cannot set up TLS"))?;
-        Ok(Self { tls: Some(tls), ..Self::default() })
-    }
-
     /// Reads the [`login`](super::flags::login) flags.
     pub(super) fn of(args: &ArgMatches) -> Result<Self, Failure> {
         let file = |name: &str| args.get_one::<PathBuf>(name).map(PathBuf::as_path);

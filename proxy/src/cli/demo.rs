@@ -19,15 +19,14 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use indicatif::{ProgressBar, ProgressStyle};
-use raft::status::{MemberStatus, NodeStatus, Role};
 
+use console::Report;
 use directory::{Directory, node_dir};
 use process::Process;
 use servers::{Executable, Server};
 
-use super::client::Login;
 use super::failure::Failure;
-use super::{cert, private, status, stop};
+use super::{cert, private, stop};
 
 /// How long the first election may take.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,8 +50,6 @@ struct Demo {
     servers: Vec<Server>,
     /// The HTTP port of each node.
     consoles: Vec<u16>,
-    /// The connection settings for status queries.
-    login: Login,
     /// The certificate directory, with `--tls`.
     certificates: Option<PathBuf>,
 }
@@ -72,15 +69,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
     let certificates = args.get_flag("tls").then(|| make_certificates(home.path(), count)).transpose()?;
     write_configs(home.path(), &consoles, port, &backend, certificates.as_deref())?;
-    let login = certificates.as_deref().map(|dir| Login::by(&authority_file(dir))).transpose()?;
-    let mut demo = Demo {
-        dir: home.path().to_owned(),
-        nodes: Vec::new(),
-        servers: Vec::new(),
-        consoles,
-        login: login.unwrap_or_default(),
-        certificates,
-    };
+    let mut demo =
+        Demo { dir: home.path().to_owned(), nodes: Vec::new(), servers: Vec::new(), consoles, certificates };
     let outcome = demo.start(count, port, program.as_ref(), &stop).and_then(|()| demo.show(&stop));
     stop_all(&mut demo.nodes);
     outcome
@@ -108,8 +98,10 @@ impl Demo {
     }
 
     fn show(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
-        let Some(members) = wait_for_leader(&mut self.nodes, &self.login, stop)? else { return Ok(()) };
-        self.print_start(&members);
+        if !wait_for_leader(&mut self.nodes, &self.consoles, stop)? {
+            return Ok(());
+        }
+        self.print_start();
         let line = ProgressBar::new_spinner();
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}") {
             line.set_style(style);
@@ -117,7 +109,7 @@ impl Demo {
         while !stop.load(Ordering::Relaxed) {
             note_ended(&mut self.nodes, &mut self.servers, &line)?;
             if !line.is_hidden() {
-                line.set_message(summary(&self.nodes, &self.login));
+                line.set_message(summary(&self.nodes, &self.consoles));
             }
             line.tick();
             std::thread::sleep(Duration::from_millis(500));
@@ -128,11 +120,11 @@ impl Demo {
         Ok(())
     }
 
-    fn print_start(&self, members: &[MemberStatus]) {
-        let leader = leader(members).map(|node| node.id);
-        println!("A cluster of {} runs in {}:", members.len(), self.dir.display());
+    fn print_start(&self) {
+        let leader = leader(&self.nodes, &reports(&self.consoles)).map(|(node, _)| node.id);
+        println!("A cluster of {} runs in {}:", self.nodes.len(), self.dir.display());
         for (index, node) in self.nodes.iter().enumerate() {
-            let role = if leader == Some(u64::from(node.id)) { "leader" } else { "follower" };
+            let role = if leader == Some(node.id) { "leader" } else { "follower" };
             let server = self.servers.get(index);
             let server = server.map(|server| {
                 format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.process.pid())
@@ -271,24 +263,20 @@ fn start(dir: &Path, id: u16, port: u16) -> Result<DemoNode, Failure> {
     Ok(DemoNode { id, port, config, process: Process::start(&mut command, &format!("node {id}"), log)? })
 }
 
-/// Returns the cluster's status once there is a leader, or `None` if interrupted.
-fn wait_for_leader(
-    nodes: &mut [DemoNode],
-    login: &Login,
-    stop: &AtomicBool,
-) -> Result<Option<Vec<MemberStatus>>, Failure> {
+/// Returns true once there is a leader, or false if interrupted.
+fn wait_for_leader(nodes: &mut [DemoNode], consoles: &[u16], stop: &AtomicBool) -> Result<bool, Failure> {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     while Instant::now() < deadline {
         if stop.load(Ordering::Relaxed) {
-            return Ok(None);
+            return Ok(false);
         }
         for DemoNode { id, process, .. } in nodes.iter_mut() {
             if let Some(ending) = process.poll_exit()? {
                 return Err(Failure::Failed(format!("node {id} {ending}\n{}", process.last_lines())));
             }
         }
-        if let Some(members) = ask_any(nodes, login).filter(|members| leader(members).is_some()) {
-            return Ok(Some(members));
+        if reports(consoles).iter().flatten().any(|report| report.has_leader) {
+            return Ok(true);
         }
         std::thread::sleep(Duration::from_millis(100));
     }
@@ -299,25 +287,23 @@ fn wait_for_leader(
     )))
 }
 
-fn ask_any(nodes: &[DemoNode], login: &Login) -> Option<Vec<MemberStatus>> {
-    let living = nodes.iter().filter(|node| !node.process.ended);
-    let ask = |node: &DemoNode| {
-        status::ask(&format!("127.0.0.1:{}", node.port), login, status::STATUS_TIMEOUT).ok()
-    };
-    living.filter_map(ask).next()
+fn reports(consoles: &[u16]) -> Vec<Option<Report>> {
+    consoles.iter().copied().map(Report::of).collect()
 }
 
-fn leader(members: &[MemberStatus]) -> Option<&NodeStatus> {
-    members.iter().flat_map(|member| &member.node).find(|node| node.role == Role::Leader)
+fn leader<'a>(nodes: &'a [DemoNode], reports: &[Option<Report>]) -> Option<(&'a DemoNode, Report)> {
+    let answering = nodes.iter().zip(reports).filter_map(|(node, report)| Some((node, (*report)?)));
+    answering.filter(|(_, report)| report.is_leader).max_by_key(|(_, report)| report.term)
 }
 
-fn summary(nodes: &[DemoNode], login: &Login) -> String {
-    let Some(members) = ask_any(nodes, login) else { return "no node answers".to_owned() };
-    let up = format!("{} of {} up", members.iter().flat_map(|member| &member.node).count(), members.len());
-    match leader(&members) {
-        Some(NodeStatus { id, resp, term, applied, .. }) => {
-            format!("leader: node {id} on {resp}  term {term}  applied {applied}  {up}")
+fn summary(nodes: &[DemoNode], consoles: &[u16]) -> String {
+    let reports = reports(consoles);
+    let up = format!("{} of {} up", reports.iter().flatten().count(), nodes.len());
+    match leader(nodes, &reports) {
+        Some((DemoNode { id, port, .. }, Report { term, applied, .. })) => {
+            format!("leader: node {id} on 127.0.0.1:{port}  term {term}  applied {applied}  {up}")
         }
+        None if reports.iter().flatten().any(|report| report.has_leader) => up,
         None => format!("no leader  {up}"),
     }
 }
