@@ -1,27 +1,24 @@
-// Changes of the cluster. Each is confirmed in a dialog, which also shows why it failed.
+// Changes of the cluster.
 
-import { RequestError, explain, request } from './api.mjs';
-import { byId, h } from './dom.mjs';
+import { request } from './api.mjs';
+import { openDialog } from './dialog.mjs';
+import { h } from './dom.mjs';
 import { plural } from './format.mjs';
-import { tolerance, votes } from './health.mjs';
+import { hasData, tolerance, votes } from './health.mjs';
 
-const TOAST_MS = 8000;
-
-/**
- * @typedef {object} Action
- * @property {string} title
- * @property {Child} content
- * @property {string} verb
- * @property {boolean} [isDangerous]
- * @property {(fields: FormData) => Promise<string>} run Resolves to what was done.
- */
+/** How often the members are requested while a replacement is being accepted. */
+const POLL_MS = 250;
+/** The button of a dialog that only explains. */
+const DONE = { verb: 'Done', isLocal: true, run: async () => '' };
 
 /**
  * What is left of the majority if a member stops voting.
  * @param {Cluster} cluster
  * @param {number} id
  */
-function withoutVote({ members }, id) {
+function withoutVote(cluster, id) {
+  const { members } = cluster;
+  if (!hasData(cluster)) return h('p.notice.warn', {}, 'The data is not replicated yet, so this node may have the only copy.');
   if (!members.some((member) => member.id === id && member.voter)) return null;
   const rest = members.filter((member) => member.id !== id);
   const { total, answering, needed } = votes(rest);
@@ -40,9 +37,61 @@ const grow = ({ size }) => ({
     h('p', {}, `On all nodes, add its address to cluster.join or to the DNS records, raise cluster.size to ${size + 1}, and reload.`),
     h('p', {}, 'Then start it with the same configuration and an empty data directory. It gets an id, catches up and votes.'),
   ],
-  verb: 'Done',
-  run: async () => '',
+  ...DONE,
 });
+
+/** @param {number} id */
+const typedId = (id) =>
+  h('label', {}, `Type ${id} to confirm`, h('input', { required: true, pattern: id, autocomplete: 'off', inputmode: 'numeric' }));
+
+/**
+ * Starts a replacement. The node replies only once the new member has caught up, which it cannot do before it has joined.
+ * @param {Cluster} cluster
+ * @param {{raft: string, id: number, replaces: number}} body
+ * @returns {Promise<number>} The id of the new member, as soon as it is one.
+ */
+async function replace({ members }, body) {
+  /** @type {Promise<number>} */
+  const replaced = request('POST', '/cluster/members', { body }).then(({ id }) => id);
+  /** @param {Member} member */
+  const isNew = ({ id, raft }) => raft === body.raft && members.every((known) => known.id !== id);
+  for (;;) {
+    const listed = new Promise((resolve) => setTimeout(resolve, POLL_MS)).then(() => request('GET', '/cluster/members'));
+    const id = await Promise.race([replaced, listed.then((now) => now.members.find(isNew)?.id, () => null)]);
+    if (id) return id;
+  }
+}
+
+/** @type {(cluster: Cluster, denied: View['denied']) => Action} */
+function add(cluster, denied) {
+  const { raft: seed } = cluster.members.find(({ id }) => id === cluster.node.leader) ?? cluster.members[0];
+  const join = () => h('p', {}, h('code', {}, `raft-proxy ctl join ${seed} --addr NEW_NODE`), h('small', {}, 'NEW_NODE is its address for clients.'));
+  const [replaces, confirmation] = [/** @type {HTMLSelectElement} */ (h('select', {},
+    !('RAFT.NODE ADD' in denied) && h('option', { value: '' }, 'No member'),
+    !('RAFT.NODE REPLACE' in denied) && cluster.members.map(({ id }) => h('option', { value: id }, `Node ${id}, which is then removed for good`)),
+  )), h('div')];
+  const askForId = () => confirmation.replaceChildren(replaces.value && typedId(Number(replaces.value)));
+  replaces.onchange = askForId;
+  askForId();
+  return {
+    title: 'Add a node',
+    content: [
+      h('p', {}, "Start the node with this cluster's secret and an empty data directory. After adding it here, make it join:"),
+      join(),
+      h('label', {}, 'Raft address', h('input', { name: 'raft', required: true, placeholder: '10.0.0.4:16400', spellcheck: 'false' })),
+      h('label', {}, 'Node id', h('input', { name: 'id', type: 'number', min: 1, max: Number.MAX_SAFE_INTEGER, placeholder: 'Assigned if empty' })),
+      h('label', {}, 'Replaces', replaces),
+      confirmation,
+    ],
+    verb: 'Add node',
+    run: async (fields) => {
+      const [body, old] = [{ raft: String(fields.get('raft')).trim(), id: Number(fields.get('id')) }, Number(replaces.value)];
+      const id = old ? await replace(cluster, { ...body, replaces: old }) : (await request('POST', '/cluster/members', { body })).id;
+      const next = h('p', {}, 'It votes once it has caught up.', old > 0 && ` Node ${old} is then removed.`);
+      return { title: `Node ${id} was added, and must now join`, content: [join(), next], ...DONE };
+    },
+  };
+}
 
 /** @type {Record<string, (cluster: Cluster, id: number, denied: View['denied']) => Action>} */
 const ACTIONS = {
@@ -72,43 +121,14 @@ const ACTIONS = {
         cluster.rejoin && ' While it is listed, it discards its data and comes back as a new member.'),
       id === cluster.node.id && h('p', {}, 'It serves this console, so continue on another node afterwards.'),
       withoutVote(cluster, id),
-      h('label', {}, `Type ${id} to confirm`, h('input', { required: true, pattern: id, autocomplete: 'off', inputmode: 'numeric' })),
+      typedId(id),
     ],
     verb: 'Remove node',
     isDangerous: true,
     run: () => request('DELETE', `/cluster/members?id=${id}`).then(() => `Node ${id} was removed.`),
   }),
-  add: (cluster, _, denied) => (cluster.size > 0 ? grow(cluster) : {
-    title: 'Add a node',
-    content: [
-      h('p', {}, "Start the node with this cluster's secret and an empty data directory. After adding it, make it join with ",
-        h('code', {}, 'raft-proxy ctl join'), '. It votes once it has caught up.'),
-      h('label', {}, 'Raft address', h('input', { name: 'raft', required: true, placeholder: '10.0.0.4:16400', spellcheck: 'false' })),
-      h('label', {}, 'Node id', h('input', { name: 'id', type: 'number', min: 1, max: Number.MAX_SAFE_INTEGER, placeholder: 'Assigned if empty' })),
-      h('label', {}, 'Replaces', h('select', { name: 'replaces' },
-        !('RAFT.NODE ADD' in denied) && h('option', { value: '' }, 'No member'),
-        !('RAFT.NODE REPLACE' in denied) && cluster.members.map(({ id }) => h('option', { value: id }, `Node ${id}, which is then removed for good`)))),
-    ],
-    verb: 'Add node',
-    run: async (fields) => {
-      const replaces = fields.get('replaces') ? Number(fields.get('replaces')) : undefined;
-      const body = { raft: String(fields.get('raft')).trim(), id: Number(fields.get('id')), replaces };
-      const { id } = await request('POST', '/cluster/members', { body });
-      return replaces ? `Node ${id} has replaced node ${replaces}.` : `Node ${id} was added, and must now join.`;
-    },
-  }),
+  add: (cluster, _, denied) => (cluster.size > 0 ? grow(cluster) : add(cluster, denied)),
 };
-
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let toastTimer;
-
-/** @param {string} text */
-export function toast(text) {
-  const element = byId('toast', HTMLElement);
-  element.textContent = text;
-  clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => element.replaceChildren(), TOAST_MS);
-}
 
 /**
  * Opens the dialog of an action, if there is one of this name.
@@ -118,36 +138,4 @@ export function toast(text) {
  */
 export function confirmAction(name, { cluster, denied }, id) {
   if (cluster && Object.hasOwn(ACTIONS, name)) openDialog(ACTIONS[name](cluster, id, denied));
-}
-
-/** @param {Action} action */
-export function openDialog(action) {
-  const dialog = byId('dialog', HTMLDialogElement);
-  const failure = h('p.notice.bad', { role: 'alert' });
-  const cancel = h('button', { type: 'button' }, 'Cancel');
-  const submit = h(action.isDangerous ? 'button.danger' : 'button.primary', {}, action.verb);
-  const form = /** @type {HTMLFormElement} */ (
-    h('form.form', {}, h('h2', { id: 'dialog-title' }, action.title), action.content, failure, h('div.buttons', {}, cancel, submit))
-  );
-  const isShown = () => dialog.open && form.isConnected;
-  cancel.onclick = () => dialog.close();
-  form.onsubmit = async (event) => {
-    event.preventDefault();
-    // A request that was sent cannot be cancelled.
-    [cancel.textContent, submit.textContent, failure.textContent] = ['Close', 'Working…', ''];
-    submit.toggleAttribute('disabled', true);
-    try {
-      toast(await action.run(new FormData(form)));
-      if (isShown()) dialog.close();
-    } catch (error) {
-      const isUnknown = error instanceof RequestError && [0, 504].includes(error.status);
-      const text = explain(error) + (isUnknown ? ' The change may still take effect, so check before you retry.' : '');
-      if (isShown()) failure.textContent = text;
-      else toast(`${action.verb}: ${text}`);
-      submit.textContent = action.verb;
-      submit.toggleAttribute('disabled', false);
-    }
-  };
-  dialog.replaceChildren(form);
-  dialog.showModal();
 }

@@ -32,12 +32,18 @@ export function basic(user, password) {
 }
 
 /**
+ * The failure of a change whose outcome is unknown.
+ * @param {string} reason
+ */
+export const uncertain = (reason) => new RequestError(504, `${reason}. The change may have been applied, so check before you retry`);
+
+/**
  * @param {string} method
  * @param {string} path
- * @param {{body?: object, login?: string | null, timeoutMs?: number}} options
+ * @param {{body?: object, login?: string | null, timeoutMs?: number, isChange?: boolean}} options
  * @returns {Promise<any>} The JSON of a successful answer.
  */
-export async function request(method, path, { body, login = authorization, timeoutMs } = {}) {
+export async function request(method, path, { body, login = authorization, timeoutMs, isChange = method !== 'GET' } = {}) {
   const headers = new Headers({ 'X-Requested-With': 'console' });
   if (login) headers.set('Authorization', login);
   if (body) headers.set('Content-Type', 'application/json');
@@ -47,8 +53,9 @@ export async function request(method, path, { body, login = authorization, timeo
     response = await fetch(path, { method, headers, signal, body: JSON.stringify(body), redirect: 'error' });
     json = await response.json();
   } catch {
-    throw new RequestError(0, 'The node does not answer');
+    throw isChange ? uncertain('The reply was lost') : new RequestError(0, 'The node does not answer');
   }
+  if (response.status === 504 && isChange) throw uncertain(json.error);
   if (!response.ok) throw new RequestError(response.status, json.error ?? `HTTP status ${response.status}`);
   return json;
 }

@@ -184,7 +184,8 @@ let isLoading = false;
  * @param {Model} model
  */
 export async function refreshCharts({ view: { cluster }, events, range, stale }) {
-  elections = events.filter(({ event }) => event === 'leader').map(({ time_ms }) => time_ms / 1000);
+  // A node that has lost contact with the leader sees the same term again.
+  elections = [...Map.groupBy(events.filter(({ event }) => event === 'leader'), ({ term }) => term).values()].map(([first]) => first.time_ms / 1000);
   if (isLoading || !cluster?.history_interval_seconds) return;
   const now = new Period(cluster.time_ms / 1000, range, cluster.history_interval_seconds);
   const isDue = period?.range !== range || Math.abs(now.to - period.to) >= Math.max(now.step, MIN_REFRESH_SECONDS);

@@ -1,10 +1,12 @@
 // The node's client connections.
 
-import { openDialog } from './actions.mjs';
-import { change, read, withLineBreaks } from './commands.mjs';
+import { RequestError } from './api.mjs';
+import { checked, integerOf, permits, post } from './commands.mjs';
+import { openDialog } from './dialog.mjs';
 import { h } from './dom.mjs';
 import { bytes, duration, plural } from './format.mjs';
 import { button, code, input, paginate, toolbar } from './panel.mjs';
+import { withLineBreaks } from './text.mjs';
 import { card, table } from './widgets.mjs';
 
 const PAGE_CLIENTS = 100;
@@ -23,28 +25,44 @@ function parse(list) {
   return lines.map((line) => Object.fromEntries(line.split(' ').map((field) => field.split(/=(.*)/)))).filter(({ fd }) => fd !== '-1');
 }
 
+/**
+ * @param {string} id
+ * @param {string} run_id The process that has listed the client. After a restart, its id belongs to another.
+ * @returns {Promise<boolean>} Whether it was still connected.
+ */
+async function kill(id, run_id) {
+  try {
+    return integerOf(checked((await post({ commands: [`CLIENT KILL ID ${id}`], confirmed: true, run_id })).replies)) === 1;
+  } catch (error) {
+    if (error instanceof RequestError && error.status === 410) return false;
+    throw error;
+  }
+}
+
 export function clientList() {
   const [filter, list] = [input({ placeholder: 'Address, name, user or command' }), h('div')];
 
-  /** @param {Record<string, string>} client */
-  const disconnect = ({ id, addr }) => openDialog({
+  /** @type {(client: Record<string, string>, runId: string) => void} */
+  const disconnect = ({ id, addr }, runId) => openDialog({
     title: `Disconnect ${addr}?`,
     content: h('p', {}, 'It loses pending replies, its subscriptions and any open transaction.'),
     verb: 'Disconnect',
     isDangerous: true,
-    run: () => change(0, 'CLIENT', 'KILL', 'ID', id).then(refresh).then(() => 'The client was disconnected.'),
+    isLocal: true,
+    run: async () => (await kill(id, runId).finally(refresh) ? 'The client was disconnected.' : 'The client was already gone.'),
   });
 
   /** @type {() => Promise<void>} */
   const refresh = () => paginate(list, async (cursor) => {
-    const all = parse(await read(0, 'CLIENT', 'LIST'));
-    const clients = all.filter(({ addr, name, user, cmd }) => [addr, name, user, cmd].some((text) => text.includes(filter.value.trim())));
+    const { replies, run_id: runId } = await post({ commands: ['CLIENT LIST'] });
+    const [all, wanted, mayKill] = [parse(checked(replies)), filter.value.trim().toLowerCase(), await permits(0, [['CLIENT', 'KILL', 'ID', 1]])];
+    const clients = all.filter(({ addr, name, user, cmd }) => [addr, name, user, cmd].some((text) => text.toLowerCase().includes(wanted)));
     const end = Number(cursor) + PAGE_CLIENTS;
     const rows = clients.slice(Number(cursor), end).map((client) => ({
       key: Number(client.id),
       cells: [
         [client.addr, h('small', {}, client.name)], code(client.user), client.cmd, duration(Number(client.idle)), duration(Number(client.age)),
-        bytes(Number(client['tot-mem'])), button('Disconnect', () => disconnect(client), 'button.quiet'),
+        bytes(Number(client['tot-mem'])), mayKill && button('Disconnect', () => disconnect(client, runId), 'button.quiet'),
       ],
     }));
     return { content: [h('p.muted', {}, plural(clients.length, 'client')), table(COLUMNS, rows)], next: end < clients.length ? String(end) : null };

@@ -1,47 +1,25 @@
-// Runs commands on the node. Arguments and replies are escaped text, as redis-cli reads it in double quotes.
+// Runs commands on the node. Arguments and replies are escaped text.
 
-import { request } from './api.mjs';
+import { request, uncertain } from './api.mjs';
 
 /** The size of the commands in one request. The node accepts bodies of 64 KiB. */
 const BATCH_BYTES = 60_000;
+const NOT_COMMITTED = 'TIMEOUT not committed yet';
 
 /** @param {Command} command */
 export const line = (command) => command.map((word) => `"${String(word).replaceAll('"', '\\"')}"`).join(' ');
 
-/**
- * Plain text as an argument.
- * @param {string} text
- */
-export const escaped = (text) => text.replaceAll('\\', '\\\\');
+/** @param {Command[]} commands */
+export const fits = (commands) => new TextEncoder().encode(JSON.stringify(commands.map(line))).length <= BATCH_BYTES;
 
 /**
- * The plain text of a reply that is valid UTF-8.
- * @param {string} text
+ * @param {{commands: string[], database?: number, confirmed?: boolean, dry_run?: boolean, run_id?: string}} body
+ * @returns {Promise<{replies: any[], run_id: string}>}
  */
-export function unescaped(text) {
-  return text.replace(/(?:\\x[0-9a-f]{2})+|\\[\\nrt]/g, (escape) =>
-    escape[1] === 'x' ? decodeURIComponent(escape.replaceAll('\\x', '%')) : JSON.parse(`"${escape}"`));
-}
-
-/**
- * Restores the line breaks of a report, such as that of INFO. Other escapes stay.
- * @param {string} text
- */
-export const withLineBreaks = (text) => text.replace(/\\\\|(\\r)?\\n/g, (escape) => (escape === '\\\\' ? escape : '\n'));
-
-/**
- * A typed glob pattern as an argument. It may hold the escapes of displayed keys; other backslashes belong to the glob.
- * @param {string} pattern
- */
-export const glob = (pattern) => pattern.replace(/\\(x[0-9a-f]{2}|[nrt])|\\.?/g, (escape, known) => (known ? escape : escaped(escape)));
-
-/**
- * The only key that a typed pattern can match, as an argument; null if it has a wildcard.
- * @param {string} pattern
- */
-export function exactName(pattern) {
-  if (!/^(\\.|[^\\*?[])+$/.test(pattern)) return null;
-  return pattern.replace(/\\(?:x[0-9a-f]{2}|[\\nrt]|(.))/g, (escape, literal) => literal ?? escape);
+export async function post(body) {
+  const answer = await request('POST', '/ui/commands', { body, isChange: body.confirmed === true });
+  if (body.confirmed && answer.replies.map(errorOf).includes(NOT_COMMITTED)) throw uncertain(NOT_COMMITTED);
+  return answer;
 }
 
 /**
@@ -50,9 +28,15 @@ export function exactName(pattern) {
  * @param {boolean} confirmed
  * @returns {Promise<Reply[]>}
  */
-export async function send(database, commands, confirmed = false) {
-  return (await request('POST', '/ui/commands', { body: { database, commands, confirmed } })).replies;
-}
+export const send = async (database, commands, confirmed = false) => (await post({ database, commands, confirmed })).replies;
+
+/**
+ * Whether the user may run all of these commands.
+ * @param {number} database
+ * @param {Command[]} commands
+ */
+export const permits = async (database, commands) =>
+  fits(commands) && (await post({ database, commands: commands.map(line), dry_run: true })).replies.every(Boolean);
 
 /**
  * Runs reads in as few requests as their size allows. Errors are returned as replies.
@@ -62,8 +46,7 @@ export async function send(database, commands, confirmed = false) {
  */
 export async function readAll(database, commands) {
   if (commands.length === 0) return [];
-  const lines = commands.map(line);
-  if (new TextEncoder().encode(JSON.stringify(lines)).length <= BATCH_BYTES) return send(database, lines);
+  if (fits(commands)) return send(database, commands.map(line));
   if (commands.length === 1) return [{ error: 'the key is too long for the console' }];
   const half = commands.length >> 1;
   return [...await readAll(database, commands.slice(0, half)), ...await readAll(database, commands.slice(half))];
@@ -79,7 +62,7 @@ export const integerOf = (reply) => (reply instanceof Object && 'integer' in rep
  * @param {Reply[]} replies
  * @returns {any} The first reply, unless it is an error.
  */
-function checked([reply]) {
+export function checked([reply]) {
   const error = errorOf(reply);
   if (error !== null) throw new Error(error);
   return reply;

@@ -5,6 +5,7 @@ const ROUNDED = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 const CLOCK = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' });
 const DAY = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric' });
+const LIST = new Intl.ListFormat('en-GB');
 
 /** @param {number} value */
 export const whole = (value) => WHOLE.format(value);
@@ -18,6 +19,9 @@ export const compact = (value) => COMPACT.format(value);
  * @param {string} many
  */
 export const plural = (count, one, many = `${one}s`) => `${whole(count)} ${count === 1 ? one : many}`;
+
+/** @param {number[]} ids */
+export const nodes = (ids) => `${ids.length === 1 ? 'node' : 'nodes'} ${LIST.format(ids.map(String))}`;
 
 /** @param {number} value */
 export function bytes(value) {

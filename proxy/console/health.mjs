@@ -1,11 +1,25 @@
 // What the members' reports amount to.
 
-import { capital, plural } from './format.mjs';
+import { capital, nodes, plural } from './format.mjs';
 
 /** @type {Record<string, string>} The headlines of the conditions that rule out membership changes. */
 const UNAVAILABLE = { 'no-cluster': 'No cluster', removed: 'Removed', 'no-quorum': 'No quorum', 'no-leader': 'No leader' };
 /** @type {Record<string, string>} The headlines of the other conditions that restrict clients. */
 const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading', 'not-replicated': 'Not replicated' };
+
+/** @type {Record<string, string[]>} The conditions that say the same as a member's alarm or state. */
+const ECHOES = { 'no leader': ['no-leader', 'no-quorum'], 'disk-full': ['disks-full'], 'replicaof-stopped': ['source-down'] };
+/** The conditions that the Storage page tells more about. The timeline has the others. */
+const OF_STORAGE = ['disks-full', 'backup-failing', 'restore-check-failed'];
+
+/** @param {string} name Of a condition. */
+export const titleOf = (name) => UNAVAILABLE[name] ?? RESTRICTED[name] ?? capital(name.replaceAll('-', ' '));
+
+/**
+ * Whether the cluster holds the clients' data. Before an adoption, only one Kiwi does.
+ * @param {Cluster} cluster
+ */
+export const hasData = ({ node, contents }) => node.id in contents;
 
 /**
  * @param {Cluster} cluster
@@ -58,22 +72,29 @@ export function tolerance(members) {
 }
 
 /**
- * The server's conditions in one line. The first is the most severe.
+ * Each fault once, with the members that have it, and the page that tells more.
  * @param {Cluster} cluster
- * @returns {{tone: Tone, title: string, detail: string, canChange: boolean}}
  */
-export function verdict(cluster) {
-  const { node, conditions } = cluster;
-  const isStandalone = node.role === 'standalone';
-  const [first] = conditions;
-  if (!first) {
-    const detail = isStandalone ? 'This node runs without a cluster, so its data is not replicated.' : 'Every member is up, and none has an alarm.';
-    return { tone: 'good', title: isStandalone ? 'Standalone' : 'Healthy', detail, canChange: !isStandalone };
-  }
+export function faults({ conditions }) {
+  const distinct = conditions.filter(({ node, message }) =>
+    node === null || !conditions.some(({ name }) => ECHOES[message.split(':')[0]]?.includes(name)));
+  return [...Map.groupBy(distinct, ({ message }) => message).values()].map((same) => {
+    const [{ name, message, remedy }, ids] = [same[0], same.flatMap(({ node }) => node ?? [])];
+    const text = capital(ids.length > 0 ? `${nodes(ids)}: ${message}` : message);
+    return { text, remedy, page: OF_STORAGE.includes(name) ? 'storage' : 'timeline' };
+  });
+}
+
+/**
+ * The headline of the server's conditions. The first is the most severe.
+ * @param {Cluster} cluster
+ * @returns {{tone: Tone, title: string, isAvailable: boolean}}
+ */
+export function verdict({ node, conditions: [first] }) {
+  if (!first) return { tone: 'good', title: node.role === 'standalone' ? 'Standalone' : 'Healthy', isAvailable: true };
   return {
     tone: first.severity === 'critical' ? 'bad' : 'warn',
     title: UNAVAILABLE[first.name] ?? RESTRICTED[first.name] ?? (first.severity === 'info' ? 'Healthy' : 'Degraded'),
-    detail: conditions.map(({ node, message, remedy }) => `${node === null ? capital(message) : `Node ${node}: ${message}`} (${remedy}).`).join(' '),
-    canChange: !isStandalone && !(first.name in UNAVAILABLE),
+    isAvailable: !(first.name in UNAVAILABLE),
   };
 }

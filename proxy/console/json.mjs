@@ -22,3 +22,12 @@ export function indented(text) {
     return token === ':' ? ': ' : token.trim();
   });
 }
+
+/**
+ * Removes the white space between tokens. Throws unless the text is JSON.
+ * @param {string} text
+ */
+export function compact(text) {
+  JSON.parse(text);
+  return text.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
+}

@@ -1,12 +1,12 @@
 // The key browser.
 
-import { openDialog } from './actions.mjs';
-import { change, chunks, errorOf, exactName, glob, integerOf, read, readAll } from './commands.mjs';
+import { checked, chunks, errorOf, integerOf, read, readAll } from './commands.mjs';
 import { h } from './dom.mjs';
-import { editor, expiryButton } from './editing.mjs';
+import { keyButtons, revisionOf } from './editing.mjs';
 import { bytes, duration } from './format.mjs';
-import { button, code, databaseInput, input, paginate, toolbar } from './panel.mjs';
-import { rankingCards } from './ranking.mjs';
+import { beginning, button, code, databaseInput, input, paginate, toolbar } from './panel.mjs';
+import { SAMPLES, rankingCards } from './ranking.mjs';
+import { glob, hasWildcard, namesOf } from './text.mjs';
 import { loadValue } from './values.mjs';
 import { card, empty, table } from './widgets.mjs';
 
@@ -15,7 +15,9 @@ const PAGE_KEYS = 50;
 const MAX_SCAN_COUNT = 10_000;
 /** How long a search runs before it shows what it has. */
 const SEARCH_MS = 500;
-const COLUMNS = [{ label: 'Key' }, { label: 'Type' }, { label: 'Size', style: 'number' }, { label: 'Expires in', style: 'number' }];
+/** The characters shown of a key in a list. */
+const NAME_LENGTH = 200;
+const COLUMNS = [{ label: 'Key' }, { label: 'Type' }, { label: 'Estimated size', style: 'number' }, { label: 'Expires in', style: 'number' }];
 
 /**
  * @param {number} database
@@ -34,8 +36,18 @@ async function search(database, pattern, cursor) {
   }
 }
 
-/** @type {(database: number, key: string) => Promise<{keys: string[], next: null}>} */
-const lookUp = async (database, key) => ({ keys: await read(database, 'TYPE', key) === 'none' ? [] : [key], next: null });
+/**
+ * The keys whose name is the typed text.
+ * @param {number} database
+ * @param {string} typed
+ */
+async function lookUp(database, typed) {
+  const names = typed ? namesOf(typed) : [];
+  const types = await readAll(database, names.map((name) => ['TYPE', name]));
+  // A user may be allowed the keys that match a pattern, and not the pattern as a name.
+  if (typed && !hasWildcard(typed)) checked(types);
+  return names.filter((_, index) => types[index] !== 'none' && !errorOf(types[index]));
+}
 
 /**
  * @param {number} database
@@ -43,7 +55,7 @@ const lookUp = async (database, key) => ({ keys: await read(database, 'TYPE', ke
  * @param {KeyLink} link
  */
 async function describe(database, keys, link) {
-  const replies = await readAll(database, keys.flatMap((key) => [['TYPE', key], ['MEMORY', 'USAGE', key], ['PTTL', key]]));
+  const replies = await readAll(database, keys.flatMap((key) => [['TYPE', key], ['MEMORY', 'USAGE', key, 'SAMPLES', SAMPLES], ['PTTL', key]]));
   const rows = chunks(replies, 3).map(([type, usage, ttl], index) => {
     const [size, ms] = [integerOf(usage), integerOf(ttl) ?? -1];
     const cells = [link(database, keys[index]), errorOf(type) ? 'Unknown' : String(type), size !== null && bytes(size), ms >= 0 && duration(ms / 1000)];
@@ -55,41 +67,41 @@ async function describe(database, keys, link) {
 export function keyBrowser() {
   const [database, pattern, list] = [databaseInput(), input({ placeholder: '*' }), h('div')];
   const unselected = () => card('Value', {}, empty('No key selected', 'Choose a key to see its value.'));
-  const detail = h('div', {}, unselected());
+  const detail = h('div');
+  /** Loads the current page of the list again. */
+  let relist = async () => {};
+  /** Counts the searches and the opened keys, so that a late search opens no key. */
+  let choices = 0;
 
-  /** @type {(number: number, key: string) => void} */
-  const remove = (number, key) => openDialog({
-    title: 'Delete this key?',
-    content: [h('p', {}, code(key)), h('p', {}, `It is in database ${number}. This cannot be undone.`)],
-    verb: 'Delete key',
-    isDangerous: true,
-    run: async () => {
-      await change(number, 'DEL', key);
-      detail.replaceChildren(unselected());
-      refresh();
-      return 'The key was deleted.';
-    },
-  });
-
-  /** @type {(number: number, key: string) => void} */
+  /** @type {(number: number, key: string) => Promise<void>} */
   function show(number, key) {
-    const [value, tools] = [h('div'), h('div.buttons', {}, expiryButton(number, key, refresh), button('Delete', () => remove(number, key)))];
-    detail.replaceChildren(card('Value', { tools }, h('div.stack', {}, h('p', {}, code(key)), value)));
+    const [value, tools] = [h('div'), h('div.buttons')];
+    choices += 1;
+    detail.replaceChildren(card('Value', { note: `Database ${number}`, tools }, h('div.stack', {}, h('p', {}, code(key)), value)));
     detail.scrollIntoView({ block: 'nearest' });
-    paginate(value, async (cursor) => loadValue(number, key, cursor, await editor(number, key, () => show(number, key))));
+    return paginate(value, async (cursor, reloadValue) => {
+      const revision = await revisionOf(number, key).catch(() => null);
+      const shown = { database: number, key, revision, reload: async () => value.isConnected && Promise.all([reloadValue(), relist()]) };
+      tools.replaceChildren(...await keyButtons(shown));
+      return loadValue(shown, cursor);
+    });
   }
 
   /** @type {KeyLink} */
-  const link = (number, key) => button(code(key, 200), () => show(number, key), 'button.link');
+  const link = (number, key) =>
+    button(code(key.length > NAME_LENGTH ? `${beginning(key, NAME_LENGTH)}…` : key), () => show(number, key), 'button.link');
 
   const selection = () => ({ database: Number(database.value), pattern: glob(pattern.value) || '*' });
 
   function refresh() {
-    const name = exactName(pattern.value);
-    const { database, pattern: match } = selection();
-    paginate(list, async (cursor) => {
-      const { keys, next } = await (name === null ? search(database, match, cursor) : lookUp(database, name));
-      if (name !== null && keys.length > 0) show(database, name);
+    const [typed, { database, pattern: match }, choice] = [pattern.value, selection(), ++choices];
+    detail.replaceChildren(unselected());
+    paginate(list, async (cursor, reload) => {
+      relist = reload;
+      const named = await lookUp(database, typed);
+      if (named.length > 0 && choice === choices) show(database, named[0]);
+      const { keys: matches, next } = !typed || hasWildcard(typed) ? await search(database, match, cursor) : { keys: [], next: null };
+      const keys = [...cursor ? [] : named, ...matches.filter((key) => !named.includes(key))];
       if (keys.length > 0) return { content: await describe(database, keys, link), next };
       if (next) return { content: empty('No match yet', 'Next searches further.'), next };
       return { content: empty(cursor ? 'No more keys' : 'No keys', 'The search is complete.'), next };
@@ -97,6 +109,7 @@ export function keyBrowser() {
   }
 
   refresh();
+  database.oninput = () => database.validity.valid && refresh();
   const form = toolbar({ Database: database, Pattern: pattern }, 'Search', refresh);
   return [h('div.grid', {}, card('Browse', {}, form, list), detail, rankingCards(selection, link))];
 }

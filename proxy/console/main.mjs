@@ -3,11 +3,15 @@
 import { confirmAction } from './actions.mjs';
 import { authorize, basic, explain, request } from './api.mjs';
 import { redrawCharts, refreshCharts } from './charts.mjs';
+import { blockChanges, clearDialog } from './dialog.mjs';
 import { byId, patch } from './dom.mjs';
+import { verdict } from './health.mjs';
 import { PAGES, RANGES, frame, unavailable } from './pages.mjs';
 
 const POLL_MS = 1000;
 const THEMES = ['auto', 'light', 'dark'];
+/** @type {Record<string, string>} The parts of the state that only one page needs. */
+const QUERIES = { 'slow-log': '?slow_log', storage: '?disk' };
 
 const form = byId('sign-in-form', HTMLFormElement);
 const formError = byId('sign-in-error', HTMLElement);
@@ -47,6 +51,9 @@ function render() {
     document.title = `${PAGES[page()].title} · kiwi-raft`;
     patch(app, frame(model, page(), theme));
     refreshCharts(model);
+    const state = view.cluster && verdict(view.cluster);
+    const obstacle = failure || (state?.isAvailable === false && `${state.title}.`);
+    blockChanges(obstacle ? `${obstacle} Nothing can be changed meanwhile.` : '');
   } else {
     patch(app, failure && unavailable(failure));
   }
@@ -58,7 +65,7 @@ async function poll() {
   current.isPolling = true;
   try {
     /** @type {View | {user: null}} */
-    const view = await request('GET', page() === 'slow-log' ? '/ui/state?slow_log' : '/ui/state');
+    const view = await request('GET', `/ui/state${QUERIES[page()] ?? ''}`);
     if (view.user === null) {
       if (current === session) askForPassword(current.view ? 'Your access has changed. Sign in again.' : '');
       return;
@@ -80,7 +87,7 @@ async function poll() {
 function switchUser(login) {
   authorize(login);
   session = newSession();
-  byId('dialog', HTMLDialogElement).close();
+  clearDialog();
 }
 
 /** @param {string} reason */

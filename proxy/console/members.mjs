@@ -11,7 +11,7 @@ import { card, empty, status, table } from './widgets.mjs';
  */
 export function membersCard({ view, stale }, cluster) {
   const isMember = cluster.node.cluster_id !== '' && cluster.node.role !== 'standalone';
-  const isBlocked = stale !== null || !verdict(cluster).canChange;
+  const isBlocked = stale !== null || !verdict(cluster).isAvailable;
   /** @param {string} command */
   const may = (command) => isMember && !(command in view.denied);
   /** @type {(action: string, text: string, member: Member, isPossible?: boolean) => HTMLElement} */
@@ -24,7 +24,7 @@ export function membersCard({ view, stale }, cluster) {
   const buttons = (member) => {
     const [isLast, answers] = [member.voter && voters === 1, member.node !== null];
     return [
-      may('RAFT.TRANSFER_LEADER') && member.voter && member.id !== cluster.node.leader && button('transfer', 'Make leader', member, answers),
+      may('RAFT.TRANSFER_LEADER') && member.voter && member.id !== cluster.node.leader && button('transfer', 'Make leader', member, member.node?.storage.ok === true),
       may('RAFT.NODE PROMOTE') && !member.voter && button('promote', 'Promote', member, answers),
       may('RAFT.NODE DEMOTE') && member.voter && button('demote', 'Demote', member, !isLast),
       may('RAFT.NODE REMOVE') && button('remove', 'Remove', member, !isLast),

@@ -56,7 +56,7 @@ export const CHARTS = {
   fsync: percentiles('Log sync time', "Of this node's disk", 'disk_wal_fsync'),
   clients: { title: 'Clients', note: 'Connected to this node', ...COUNT, lines: [line('Connections', 'raft_proxy_connected_clients', sum)] },
   memory: { title: 'Memory', note: "Of this node's process", ...BYTES, lines: [line('Resident', 'process_resident_memory_bytes', sum)] },
-  size: { title: 'Data size', note: 'On this node', ...BYTES, lines: [line('Size', 'raft_proxy_storage_bytes', sum)] },
+  size: { title: 'Data size', note: "This node's data or index, without the log and snapshots", ...BYTES, lines: [line('Size', 'raft_proxy_storage_bytes', sum)] },
   backlog: {
     title: "Kiwi's backlog",
     note: "Changes that this node's Kiwi has yet to receive",

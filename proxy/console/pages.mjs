@@ -5,8 +5,8 @@ import { chartCard } from './charts.mjs';
 import { clientList } from './clients.mjs';
 import { configuration } from './configuration.mjs';
 import { h } from './dom.mjs';
-import { capital, clock, duration, whole } from './format.mjs';
-import { tolerance, verdict, votes } from './health.mjs';
+import { capital, clock, duration, nodes, whole } from './format.mjs';
+import { faults, hasData, tolerance, verdict, votes } from './health.mjs';
 import { keyBrowser } from './keys.mjs';
 import { dataOf, linksCard, membersCard } from './members.mjs';
 import { panel } from './panel.mjs';
@@ -57,8 +57,8 @@ export const PAGES = {
   storage: {
     title: 'Storage',
     hasCharts: true,
-    render: ofCluster((_, cluster) => [
-      grid(storageCard(cluster), chartCard(cluster, 'size'), hasKiwi(cluster) && [kiwiCard(cluster), chartCard(cluster, 'backlog')]),
+    render: ofCluster(({ view }, cluster) => [
+      grid(storageCard(cluster, view.disk), chartCard(cluster, 'size'), hasKiwi(cluster) && [kiwiCard(cluster), chartCard(cluster, 'backlog')]),
       backupCard(cluster),
     ]),
   },
@@ -66,21 +66,44 @@ export const PAGES = {
 };
 
 /**
+ * What the headline means.
+ * @param {Cluster} cluster
+ * @returns {Child}
+ */
+function detail(cluster) {
+  if (cluster.conditions.length === 0) {
+    return cluster.node.role === 'standalone' ? 'This node runs without a cluster, so its data is not replicated.' : 'Every member is up, and none has an alarm.';
+  }
+  return faults(cluster).map(({ text, remedy, page }) => h('span.fault', {}, `${text} (${remedy}). `, h('a', { href: `#${page}` }, PAGES[page].title)));
+}
+
+/**
+ * The newest comparison that found no difference, and the members that it left out.
+ * @param {Cluster} cluster
+ * @returns {[string, string?]}
+ */
+function comparison({ contents, members, time_ms: now }) {
+  const [last] = Object.values(contents).filter(({ compared }) => compared.length > 0).sort((a, b) => Number(b.equal_ms) - Number(a.equal_ms));
+  if (!last) return ['Not yet'];
+  const others = members.map(({ id }) => id).filter((id) => !last.compared.includes(id));
+  return [`${duration((now - Number(last.equal_ms)) / 1000)} ago`, capital(nodes(last.compared)) + (others.length > 0 ? `, without ${nodes(others)}` : '')];
+}
+
+/**
  * @param {Model} model
  * @param {Cluster} cluster
  */
 function summary({ stale }, cluster) {
-  const [{ tone, title, detail }, { node, members }] = [verdict(cluster), cluster];
+  const [{ tone, title }, { node, members }] = [verdict(cluster), cluster];
   const [{ total, answering }, isMember] = [votes(members), node.cluster_id !== '' && !['standalone', 'removed'].includes(node.role)];
-  const equal = Math.max(0, ...Object.values(cluster.contents).map((content) => content?.equal_ms ?? 0));
-  const headline = stale ? [h('h2', {}, 'Unknown'), h('p', {}, `The last known state was “${title}”.`)] : [h('h2', {}, title), h('p', {}, detail)];
+  const headline = stale ? [h('h2', {}, 'Unknown'), h('p', {}, `The last known state was “${title}”.`)] : [h('h2', {}, title), h('p', {}, detail(cluster))];
   return h('section.card.summary', { 'data-key': 'summary', 'aria-label': 'Summary' },
     h(`div.verdict.${stale ? 'neutral' : tone}`, { role: 'status' }, headline),
     facts('tiles', [
       isMember && ['Leader', node.leader === null ? 'None' : `Node ${node.leader}`, `Term ${whole(node.term)}`],
-      isMember && ['Voters up', `${answering} of ${total}`, capital(tolerance(members))],
-      ['Data', dataOf(cluster, node.id)],
-      members.length > 1 && ['Compared equal', equal ? `${duration((cluster.time_ms - equal) / 1000)} ago` : 'Not yet', 'All content of the replicas'],
+      isMember && ['Voters up', `${answering} of ${total}`, hasData(cluster) ? capital(tolerance(members)) : undefined],
+      hasData(cluster) ? ['Data', dataOf(cluster, node.id)] : ['Data', 'Unknown', 'Not in the cluster yet'],
+      members.length > 1 && hasData(cluster) && ['Compared equal', ...comparison(cluster)],
     ]));
 }
 
@@ -91,13 +114,13 @@ function summary({ stale }, cluster) {
  */
 function banner({ stale, view: { cluster } }, page) {
   const state = page !== 'overview' && cluster && verdict(cluster);
-  /** @type {(tone: Tone, title: string, detail: string) => HTMLElement} */
-  const notice = (tone, title, detail) => h(`p.notice.${tone}`, { 'data-key': 'banner', role: 'alert' }, h('strong', {}, `${title}. `), detail);
+  /** @type {(tone: Tone, title: string, text: Child) => HTMLElement} */
+  const notice = (tone, title, text) => h(`p.notice.${tone}`, { 'data-key': 'banner', role: 'alert' }, h('strong', {}, `${title}. `), text);
   if (stale) {
     return notice('bad', 'Out of date', `${stale.reason} This is what it reported at ${clock(stale.since)}. ` +
       'The console keeps trying; the other nodes have consoles of their own.');
   }
-  return state && state.tone !== 'good' && notice(state.tone, state.title, state.detail);
+  return state && state.tone !== 'good' && notice(state.tone, state.title, detail(cluster));
 }
 
 const brand = () => h('p.brand', {}, h('img', { src: '/ui/icon.svg', alt: '', width: 26, height: 26 }), 'kiwi-raft');

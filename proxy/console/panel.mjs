@@ -3,6 +3,7 @@
 import { explain } from './api.mjs';
 import { h } from './dom.mjs';
 import { whole } from './format.mjs';
+import { asText } from './text.mjs';
 
 /** The characters shown of a key or an element. */
 const SHOWN = 2000;
@@ -70,24 +71,49 @@ export function toolbar(inputs, verb, submit) {
 }
 
 /**
- * A key, a value or a name.
+ * The beginning of a text, without half a surrogate pair.
  * @param {string} text
  * @param {number} limit
  */
-export const code = (text, limit = SHOWN) => [
-  text ? h(text.length <= UNBROKEN ? 'code.unbroken' : 'code', { dir: 'ltr' }, text.slice(0, limit)) : h('span.muted', {}, 'empty'),
-  text.length > limit && h('small', {}, `and ${whole(text.length - limit)} more characters`),
-];
+export const beginning = (text, limit) => text.slice(0, limit).replace(/\p{Surrogate}$/u, '');
+
+/**
+ * A key, a name or any other text. A button shows the rest of a long one.
+ * @param {string} text
+ * @param {number} limit
+ * @returns {Child}
+ */
+export function code(text, limit = SHOWN) {
+  if (!text) return h('span.muted', {}, 'empty');
+  const element = h(text.length <= UNBROKEN ? 'code.unbroken' : 'code', { dir: 'ltr' }, beginning(text, limit));
+  if (text.length <= limit) return element;
+  const more = h('small', {}, button(`Show ${whole(text.length - limit)} more characters`, () => {
+    element.textContent = text;
+    more.remove();
+  }, 'button.link'));
+  return [element, more];
+}
+
+/**
+ * A stored value: text as it is, and anything else with escapes.
+ * @param {string} reply
+ * @param {number} [limit]
+ * @returns {Child}
+ */
+export function value(reply, limit) {
+  const text = asText(reply);
+  return [code(text ?? reply, limit), text === null && h('small', {}, 'Binary, shown with escapes')];
+}
 
 /**
  * Shows one page at a time, with buttons for its neighbours.
  * @param {Element} place
- * @param {(cursor: string) => Promise<{content: Child, next: string | null}>} load The first cursor is empty.
+ * @param {(cursor: string, reload: () => Promise<void>) => Promise<{content: Child, next: string | null}>} load The first cursor is empty.
  * @param {string[]} cursors Those of this page and all before it.
  * @returns {Promise<void>}
  */
 export function paginate(place, load, cursors = ['']) {
-  return fill(place, load(cursors[cursors.length - 1]).then(({ content, next }) => [
+  return fill(place, load(cursors[cursors.length - 1], () => paginate(place, load, cursors)).then(({ content, next }) => [
     h('div.listing', { tabindex: 0 }, content),
     h('div.buttons', {},
       cursors.length > 1 && button('Previous', () => paginate(place, load, cursors.slice(0, -1))),

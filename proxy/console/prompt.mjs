@@ -1,10 +1,11 @@
 // The command prompt. The node decides which commands need confirmation.
 
-import { openDialog } from './actions.mjs';
 import { RequestError } from './api.mjs';
-import { formatReply, send, withLineBreaks } from './commands.mjs';
+import { formatReply, send } from './commands.mjs';
+import { openDialog } from './dialog.mjs';
 import { h } from './dom.mjs';
-import { code, databaseInput, fill, input, toolbar } from './panel.mjs';
+import { code, databaseInput, fill, toolbar } from './panel.mjs';
+import { withLineBreaks } from './text.mjs';
 import { card } from './widgets.mjs';
 
 /** The commands that stay on the page. */
@@ -23,49 +24,71 @@ function output(command, reply) {
   return h('pre', {}, code(isReport ? withLineBreaks(reply) : formatReply(reply), SHOWN));
 }
 
+/** @typedef {{database: number, command: string, place: Element}} Entry */
+
+/** @type {(entries: Entry[], reason: string) => void} */
+const skip = (entries, reason) => entries.forEach(({ place }) => fill(place, Promise.resolve(h('p.muted', {}, `Not run ${reason}.`))));
+
 /**
- * @param {number} database
- * @param {string} command
- * @param {Element} place
+ * Runs commands in order, until a request fails. One confirmation covers all that remain.
+ * @param {Entry[]} entries
+ * @param {boolean} confirmed
  */
-function run(database, command, place) {
-  /** @param {boolean} confirmed */
-  const attempt = async (confirmed) => output(command, (await send(database, [command], confirmed))[0]);
-  fill(place, attempt(false).catch((error) => {
-    if (!(error instanceof RequestError && error.status === 428 && place.isConnected)) throw error;
-    openDialog({
-      title: 'Run this command?',
-      content: [h('p', {}, code(command)), h('p', {}, `It can change data or affect other clients. Database ${database} is selected.`)],
-      verb: 'Run command',
-      isDangerous: true,
-      run: () => fill(place, attempt(true)).then(() => ''),
-    });
-    return h('p.muted', {}, 'Not run without confirmation.');
-  }));
+async function run(entries, confirmed) {
+  for (const [index, { database, command, place }] of entries.entries()) {
+    // The user has left the page or signed out, or newer commands have displaced this one.
+    if (!place.isConnected) return;
+    const sent = send(database, [command], confirmed);
+    await fill(place, sent.then(([reply]) => output(command, reply)));
+    const error = await sent.then(() => null, (error) => error);
+    if (error instanceof RequestError && error.status === 428 && place.isConnected) return confirm(entries.slice(index));
+    if (error) return skip(entries.slice(index + 1), 'after that failure');
+  }
+}
+
+/** @param {Entry[]} entries */
+function confirm(entries) {
+  const isOne = entries.length === 1;
+  skip(entries, 'without confirmation');
+  openDialog({
+    title: isOne ? 'Run this command?' : `Run these ${entries.length} commands?`,
+    content: [
+      h('div.listing', {}, entries.map(({ database, command }) => h('p', {}, code(command), ` in database ${database}`))),
+      h('p', {}, 'This can change data or affect other clients.'),
+    ],
+    verb: isOne ? 'Run command' : 'Run commands',
+    isDangerous: true,
+    isLocal: true,
+    run: () => run(entries, true).then(() => ''),
+  });
 }
 
 export function commandPrompt() {
-  const [database, field, log] = [databaseInput(), input({ required: true, placeholder: 'GET key' }), h('div.stack', { role: 'log' })];
+  const [database, log] = [databaseInput(), h('div.stack', { role: 'log' })];
+  const field = /** @type {HTMLTextAreaElement} */ (
+    h('textarea', { rows: 1, required: true, placeholder: 'GET key', spellcheck: 'false', autocapitalize: 'off' })
+  );
   /** @type {string[]} */
   const history = [];
   let position = 0;
   field.onkeydown = (event) => {
-    if (event.key !== 'ArrowUp' && event.key !== 'ArrowDown') return;
+    const submits = event.key === 'Enter' && !event.shiftKey && !event.isComposing;
+    if (!submits && (field.value.includes('\n') || !['ArrowUp', 'ArrowDown'].includes(event.key))) return;
     event.preventDefault();
+    if (submits) return field.form?.requestSubmit();
     position = Math.max(0, Math.min(history.length, position + (event.key === 'ArrowUp' ? -1 : 1)));
     field.value = history[position] ?? '';
   };
   const form = toolbar({ Database: database, Command: field }, 'Run', () => {
-    const [command, place] = [field.value.trim(), h('div')];
-    [position, field.value] = [history.push(command), ''];
-    const selected = /^select\s+(\d+)$/i.exec(command);
-    if (selected) {
-      database.value = selected[1];
-      return;
-    }
-    log.prepend(h('article', {}, h('p', {}, h('span.muted', {}, `db${database.value} › `), code(command)), place));
-    log.children[KEPT]?.remove();
-    run(Number(database.value), command, place);
+    const commands = field.value.split('\n').map((line) => line.trim()).filter(Boolean);
+    [position, field.value] = [history.push(...commands), ''];
+    while (log.children.length >= KEPT) log.lastChild?.remove();
+    run(commands.flatMap((command) => {
+      const [selected, place] = [/^select\s+(\d+)$/i.exec(command), h('div')];
+      if (selected) database.value = selected[1];
+      else log.prepend(h('article', {}, h('p', {}, h('span.muted', {}, `db${database.value} › `), code(command)), place));
+      return selected ? [] : [{ database: Number(database.value), command, place }];
+    }), false);
   });
-  return [card('Commands', { note: 'Quote as in redis-cli. Each command runs on a new connection, with your permissions.' }, form, log)];
+  return [card('Commands', { note: 'Quote as in redis-cli. Each line runs on a new connection, with your permissions.' }, form, log)];
 }

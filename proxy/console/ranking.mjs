@@ -7,26 +7,37 @@ import { button, fill } from './panel.mjs';
 import { card, table } from './widgets.mjs';
 
 const TOP = 20;
-const SCAN_COUNT = 1000;
+const SCAN_COUNT = 250;
+/** The elements from which the size of a collection is estimated. */
+export const SAMPLES = 1000;
 const NO_LFU = 'accesses are counted only while maxmemory-policy is allkeys-lfu or volatile-lfu. ' +
   'These policies evict keys if maxmemory is set';
 
+/** @typedef {(key: string, samples: number) => Command} Measure With 0 samples, it reads all elements. */
+/** @typedef {{key: string, value: number, isEstimate: boolean}} Measured */
+
+/** @type {{title: string, label: string, command: Measure, format: (value: number) => string}[]} */
 const RANKINGS = [
-  { title: 'Largest keys', label: 'Size', command: ['MEMORY', 'USAGE'], format: bytes },
-  { title: 'Hottest keys', label: 'Frequency', command: ['OBJECT', 'FREQ'], format: whole },
+  { title: 'Largest keys', label: 'Size', command: (key, samples) => ['MEMORY', 'USAGE', key, 'SAMPLES', samples], format: bytes },
+  { title: 'Hottest keys', label: 'Frequency', command: (key) => ['OBJECT', 'FREQ', key], format: whole },
 ];
 
 /**
- * Measures keys. Those that have vanished, or that the user may not read, are left out.
+ * Measures keys. Those that have vanished, or that the user may not read, are left out. Those that exceed the limits of
+ * one command are estimated.
  * @param {number} database
- * @param {string[]} command
+ * @param {Measure} command
  * @param {string[]} keys
+ * @param {number} samples
+ * @returns {Promise<Measured[]>}
  */
-async function measure(database, command, keys) {
-  const replies = await readAll(database, keys.map((key) => [...command, key]));
-  const error = replies.map(errorOf).find((error) => error && !/access a key|too long/.test(error));
-  if (error) throw new Error(error.includes('LFU') ? NO_LFU : error);
-  return replies.map(integerOf).flatMap((value, index) => (value === null ? [] : [{ key: keys[index], value }]));
+async function measure(database, command, keys, samples = 0) {
+  const replies = await readAll(database, keys.map((key) => command(key, samples)));
+  const errors = replies.map(errorOf).map((error) => (error && !/access a key|too long for the console/.test(error) ? error : null));
+  const error = errors.find(Boolean);
+  if (error && samples > 0) throw new Error(error.includes('LFU') ? NO_LFU : error);
+  const measured = replies.map(integerOf).flatMap((value, index) => (value === null ? [] : [{ key: keys[index], value, isEstimate: samples > 0 }]));
+  return error ? [...measured, ...await measure(database, command, keys.filter((_, index) => errors[index]), SAMPLES)] : measured;
 }
 
 /**
@@ -39,7 +50,7 @@ export const rankingCards = (selection, link) => RANKINGS.map(({ title, label, c
 
   async function scan() {
     const { database, pattern } = selection();
-    /** @type {{key: string, value: number}[]} */
+    /** @type {Measured[]} */
     let top = [];
     let [cursor, total] = ['0', 0];
     do {
@@ -47,9 +58,9 @@ export const rankingCards = (selection, link) => RANKINGS.map(({ title, label, c
       const measured = await measure(database, command, keys);
       top = [...top, ...measured].sort((a, b) => b.value - a.value).slice(0, TOP);
       [cursor, total] = [next, total + measured.length];
-      progress.textContent = `${plural(total, 'key')} measured${cursor === '0' ? '. The scan is complete' : ' so far'}.`;
+      progress.textContent = `Database ${database}: ${plural(total, 'key')} measured${cursor === '0' ? '. The scan is complete' : ' so far'}.`;
     } while (cursor !== '0' && !mustStop && result.isConnected);
-    const rows = top.map(({ key, value }, index) => ({ key: index, cells: [link(database, key), format(value)] }));
+    const rows = top.map(({ key, value, isEstimate }, index) => ({ key: index, cells: [link(database, key), [isEstimate && 'about ', format(value)]] }));
     return table([{ label: 'Key' }, { label, style: 'number' }], rows);
   }
 

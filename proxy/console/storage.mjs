@@ -7,27 +7,38 @@ import { card, empty, facts, status } from './widgets.mjs';
 /** @param {Cluster} cluster */
 export const hasKiwi = (cluster) => 'storage_pending_changes' in cluster.storage;
 
-/** @param {Cluster} cluster */
-export function storageCard({ node }) {
-  const { ok, detail, bytes: size } = node.storage;
+/**
+ * @param {Cluster} cluster
+ * @param {View['disk']} disk
+ */
+export function storageCard(cluster, disk) {
+  const [{ node }, { ok, detail }] = [cluster, cluster.node.storage];
+  /** @type {[string, number, string?][]} */
+  const sizes = disk === null ? [] : [
+    ['Size on disk', disk.data + disk.log + disk.snapshots + disk.other, hasKiwi(cluster) ? "Without Kiwi's own files" : undefined],
+    [hasKiwi(cluster) ? 'Index' : 'Data', disk.data], ['Log', disk.log], ['Snapshots', disk.snapshots], ['Other files', disk.other],
+  ];
   return card('Storage', { note: `On node ${node.id}` }, facts('list', [
     ['State', status(ok ? 'good' : 'bad', ok ? 'Up' : 'Failed'), ok ? undefined : detail],
     ['Engine', capital(node.storage_kind)],
-    ['Size on disk', bytes(size)],
+    ...sizes.map(([label, size, note]) => /** @type {[string, string, string?]} */ ([label, bytes(size), note])),
     node.role !== 'standalone' && ['Last snapshot', node.snapshot > 0 ? `At index ${whole(node.snapshot)}` : 'None'],
   ]));
 }
 
 /** @param {Cluster} cluster */
-export function kiwiCard({ storage }) {
+export function kiwiCard({ storage, node }) {
   /** @param {string} name */
   const number = (name) => Number(storage[`storage_${name}`]);
   const [pending, limit, state] = [number('pending_changes'), number('pending_changes_limit'), storage.storage_state];
   const reads = number('cache_hits') + number('cache_misses');
   const work = number('rebuilding') ? 'The index is being rebuilt' : number('refilling') ? 'Kiwi is being refilled' : undefined;
+  // The node does not write to a Kiwi that has data of its own. That is no fault while it waits for an adoption.
+  const connection = state === 'refused' && node.storage.ok ? status('warn', 'Not adopted yet') :
+    status(state === 'up' ? 'good' : state === 'settling' ? 'warn' : 'bad', capital(state));
   const meter = h('meter', { value: pending, max: limit, low: limit / 2, high: limit * 0.8, optimum: 0, 'aria-label': 'Backlog' });
   return card('Kiwi', { note: storage.storage_address }, facts('list', [
-    ['Connection', status(state === 'up' ? 'good' : state === 'settling' ? 'warn' : 'bad', capital(state)), work],
+    ['Connection', connection, work],
     ['Backlog', [`${whole(pending)} of ${whole(limit)} changes`, meter], 'Writes wait while the backlog is full'],
     ['Batches flushed', whole(number('flushes'))],
     [

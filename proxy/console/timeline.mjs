@@ -1,7 +1,8 @@
-// The elections, alarms and membership changes that the node has observed.
+// The elections, alarms, conditions and membership changes that the node has observed.
 
 import { h } from './dom.mjs';
-import { clock, day, duration } from './format.mjs';
+import { capital, clock, day, duration } from './format.mjs';
+import { titleOf } from './health.mjs';
 import { card, choice, empty } from './widgets.mjs';
 
 const RECENT = 5;
@@ -16,11 +17,13 @@ function describe({ event, member, term, voter, state, name, detail }) {
   const node = `Node ${member}`;
   switch (event) {
     case 'leader': return ['elections', 'info', `${node} is the leader`, `Term ${term}`];
-    case 'leader_lost': return ['elections', 'warn', 'No leader', `${node} was the leader`];
+    case 'leader_lost': return ['elections', 'warn', 'This node knows no leader', `${node} was the leader`];
     case 'quorum_lost': return ['elections', 'bad', 'This node lost its quorum'];
     case 'quorum_restored': return ['elections', 'good', 'This node regained its quorum'];
     case 'alarm_raised': return ['alarms', 'bad', `${node} raised the alarm ${name}`, detail];
     case 'alarm_cleared': return ['alarms', 'good', `${node} cleared the alarm ${name}`];
+    case 'condition_raised': return ['alarms', 'warn', titleOf(String(name)), capital(String(detail))];
+    case 'condition_cleared': return ['alarms', 'good', `Ended: ${titleOf(String(name))}`];
     case 'started': return ['members', 'neutral', 'This node started', 'It records nothing while it is down'];
     case 'member_added': return ['members', 'info', `${node} was added as a ${voter ? 'voter' : 'learner'}`];
     case 'member_removed': return ['members', 'neutral', `${node} was removed`];

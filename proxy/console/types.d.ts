@@ -11,8 +11,33 @@ type Command = (string | number)[];
 /** A button that shows a key's value. */
 type KeyLink = (database: number, key: string) => HTMLElement;
 
-/** A button that edits a text, and runs the command for the new one. */
-type Editor = (text: string, command: (text: string) => Command) => Child;
+/** What a dialog confirms. */
+interface Action {
+  title: string;
+  content: Child;
+  verb: string;
+  isDangerous?: boolean;
+  /** It may work without a majority. */
+  isLocal?: boolean;
+  /** Resolves to what was done, or to the next step. */
+  run: (fields: FormData) => Promise<string | Action>;
+}
+
+/** A key as it is shown. */
+interface ShownKey {
+  database: number;
+  key: string;
+  /** 0 if the key does not exist, and null if its revision cannot be read. */
+  revision: number | null;
+  reload: () => Promise<unknown>;
+}
+
+/** How the value in a row of a page is read and written. */
+interface Editable {
+  get: (database: number, key: string, row: string[]) => Promise<string | null>;
+  set: (key: string, row: string[], value: string) => Command;
+  isJson?: boolean;
+}
 
 interface NodeStatus {
   id: number;
@@ -48,8 +73,11 @@ interface Cluster {
   node: NodeStatus;
   members: Member[];
   health: Health;
-  /** By member id. `bytes` is the logical size, and `equal_ms` when the replicas last compared equal. */
-  contents: Record<number, { keys: number; bytes: number | null; equal_ms: number | null } | undefined>;
+  /**
+   * By member id; empty while the cluster does not hold the clients' data. `bytes` is the logical size, and `equal_ms` when
+   * the members in `compared` were last found equal.
+   */
+  contents: Record<number, { keys: number; bytes: number | null; equal_ms: number | null; compared: number[] }>;
   conditions: { name: string; severity: string; node: number | null; message: string; remedy: string }[];
   /** `cluster.size`; 0 if the members have fixed ids. */
   size: number;
@@ -74,6 +102,8 @@ interface View {
   denied: Record<string, string>;
   cluster: Cluster | null;
   slow_log: SlowLog | null;
+  /** The bytes in the data directory. */
+  disk: { data: number; log: number; snapshots: number; other: number } | null;
 }
 
 interface ClusterEvent {

@@ -1,101 +1,23 @@
-// The console in Chromium, against a real cluster. The tests run in order, on one cluster.
-//   CHROMIUM=PATH     the browser; `chromium` in PATH by default
-//   SCREENSHOTS=DIR   saves a picture of each state
+// The console in Chromium, against real clusters. The suites run one after another, and so do the tests of each.
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { after, afterEach, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 
-import { Demo, PATIENCE_MS, waitFor } from './demo.mjs';
+import { browser, button, card, confirm, enter, faults, go, others, row, setUp, shoot, shows, signIn, verdict } from './browser.mjs';
+import './cluster.mjs';
+import { Demo, waitFor } from './demo.mjs';
+import './keys.mjs';
 
-/** @typedef {import('playwright-core').Page} Page */
-
-// Unlike `import`, `require` searches NODE_PATH.
-/** @type {typeof import('playwright-core')} */
-const { chromium } = createRequire(import.meta.url)('playwright-core');
-
-const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
 const PAGES = ['Overview', 'Keys', 'Prompt', 'Clients', 'Metrics', 'Timeline', 'Slow log', 'Storage', 'Config'];
 const MARKUP = '<img/src=x/onerror=alert(1)>';
 
-const demo = new Demo();
-/** @type {import('playwright-core').Browser} */
-let browser;
-/** Exceptions, dialogs, violations of the policy, and requests to other servers. @type {string[]} */
-const faults = [];
-
-/**
- * @param {number} id
- * @param {import('playwright-core').BrowserContextOptions} options
- */
-async function open(id, options = {}) {
-  const [page, url] = [await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options }), demo.node(id).url];
-  page.setDefaultTimeout(PATIENCE_MS);
-  page.on('pageerror', (error) => faults.push(String(error.stack)));
-  page.on('dialog', (dialog) => faults.push(`a dialog: ${dialog.message()}`));
-  page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
-  page.on('request', (request) => request.url().startsWith(`${new URL(url).origin}/`) || faults.push(request.url()));
-  await page.goto(url);
-  return page;
-}
-
-/** @type {(page: Page, name: string) => Promise<unknown>} */
-const shoot = async (page, name) =>
-  process.env.SCREENSHOTS && page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}.png`), fullPage: true });
-/** @type {(page: Page, name: string) => Promise<void>} */
-const go = async (page, name) => {
-  await page.getByRole('navigation').getByRole('link', { name }).click();
-  await page.getByRole('heading', { name, level: 1 }).waitFor();
-};
-/** @type {(page: Page, name: string) => import('playwright-core').Locator} */
-const card = (page, name) => page.getByRole('region', { name, exact: true });
-/** @type {(page: Page, id: number) => import('playwright-core').Locator} */
-const row = (page, id) => card(page, 'Members').getByRole('row').filter({ hasText: `Node ${id}` });
-/** @type {(page: Page, name: string) => import('playwright-core').Locator} */
-const button = (page, name) => page.getByRole('button', { name, exact: true });
-/** @type {(page: Page, title: string) => Promise<void>} */
-const verdict = (page, title) => card(page, 'Summary').getByRole('heading', { name: title }).waitFor();
-/** @type {(page: Page, name: string) => Promise<void>} */
-const confirm = (page, name) => page.getByRole('dialog').getByRole('button', { name }).click();
-/** @type {(place: import('playwright-core').Locator, text: string | RegExp) => Promise<void>} */
-const shows = (place, text) => place.filter({ hasText: text }).first().waitFor();
-/** @param {number} id */
-const others = (id) => [1, 2, 3].filter((other) => other !== id);
-
-/** @type {(page: Page, user: string, password: string) => Promise<void>} */
-async function signIn(page, user, password) {
-  await page.getByLabel('User').fill(user);
-  await page.getByLabel('Password').fill(password);
-  await page.keyboard.press('Enter');
-}
-
-/** @type {(page: Page, label: string, text: string) => Promise<void>} */
-async function enter(page, label, text) {
-  await page.getByLabel(label, { exact: true }).fill(text);
-  await page.keyboard.press('Enter');
-  await page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
-}
-
 describe('the console', () => {
-  before(async () => {
-    const found = (process.env.PATH ?? '').split(':').map((dir) => join(dir, 'chromium')).find(existsSync);
-    browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? found ?? assert.fail('chromium is not in PATH'), args: FLAGS });
-    await demo.start();
-  });
-
-  afterEach(async () => {
-    await Promise.all(browser.contexts().map((context) => context.close()));
-    assert.deepEqual(faults.splice(0), []);
-  });
-
-  after(async () => {
-    await browser?.close();
-    await demo.stop();
-  });
+  const demo = new Demo();
+  const open = setUp(demo);
 
   it('shows members, links, throughput and latency', async () => {
     const page = await open(1);
@@ -233,24 +155,18 @@ describe('the console', () => {
     await button(page, 'Delete').click();
     assert.equal(await demo.redis(1, ...db, 'EXISTS', quoted), '1');
     await confirm(page, 'Delete key');
-    await shows(card(page, 'Value'), 'No key selected');
+    await shows(card(page, 'Value'), 'No such key');
     assert.equal(await demo.redis(1, ...db, 'EXISTS', quoted), '0');
   });
 
-  it('opens a key by its name, formats and copies JSON, and edits values and expiry times', async () => {
+  it('opens a key by its name, formats and copies JSON, and edits a value of each type', async () => {
     /** @param {string[]} command */
     const redis = (...command) => demo.redis(1, '-n', '5', ...command);
     const page = await open(1, { permissions: ['clipboard-read', 'clipboard-write'] });
     await go(page, 'Keys');
     await enter(page, 'Database', '5');
     page.on('request', (request) => request.postData()?.includes('"SCAN') && faults.push('a scan'));
-    /** @type {(opener: string, label: string, text: string) => Promise<void>} */
-    const save = async (opener, label, text) => {
-      await button(page, opener).click();
-      await page.getByRole('dialog').getByLabel(label).fill(text);
-      await confirm(page, 'Save');
-    };
-    const [document, closed] = ['{"a":[9007199254740993]}', () => page.getByRole('dialog').waitFor({ state: 'hidden' })];
+    const document = '{"a":[9007199254740993]}';
     for (const [create, get] of [
       ['HSET h f 1', 'HGET h f'], ['RPUSH l 1', 'LINDEX l 0'], ['ZADD z 1 m', 'ZSCORE z m'],
       [`JSON.SET j $ ${document}`, 'JSON.GET j .a'], [`SET s ${document} EX 900`, 'GET s'],
@@ -264,26 +180,16 @@ describe('the console', () => {
         await waitFor('the copy', async () => await page.evaluate(() => navigator.clipboard.readText()) === '{\n  "a": [\n    9007199254740993\n  ]\n}');
         await shoot(page, `json-${create[0]}`);
       }
-      await save('Edit', 'New value', '2');
-      await closed();
+      await button(page, 'Edit').click();
+      await page.getByLabel('New value').fill('2');
+      await confirm(page, 'Save');
+      await page.getByRole('dialog').waitFor({ state: 'hidden' });
       assert.equal(await redis(...get.split(' ')), '2');
     }
     assert.notEqual(await redis('TTL', 's'), '-1');
-    await button(page, 'Edit').waitFor();
-    await redis('SET', 's', 'newer');
-    await save('Edit', 'New value', '3');
-    await shows(page.getByRole('dialog').getByRole('alert'), 'has changed');
-    await shoot(page, 'edit');
-    await confirm(page, 'Close');
-    assert.equal(await redis('GET', 's'), 'newer');
-    for (const seconds of ['5000', '']) {
-      await save('Expiry', 'Seconds', seconds);
-      await closed();
-      assert.ok(Math.abs(Number(await redis('TTL', 's')) - Number(seconds)) < 100);
-    }
     await demo.redis(1, 'CONFIG', 'SET', 'raft.compare_interval', '1s');
     await go(page, 'Overview');
-    await shows(card(page, 'Summary'), /Compared equal\d+ s ago/);
+    await shows(card(page, 'Summary'), /Compared equal\d+ s agoNodes 1, 2 and 3$/);
     await shows(row(page, 2), /\d keys/);
     await demo.redis(1, 'CONFIG', 'SET', 'raft.compare_interval', '24h');
   });
@@ -324,7 +230,7 @@ describe('the console', () => {
 
     await demo.redis(1, 'CONFIG', 'SET', 'slowlog-max-len', '321');
     await go(page, 'Config');
-    await shows(card(page, 'Options'), 'log.slow_commands321');
+    await shows(card(page, 'Options'), 'log.slow_commandsslowlog-max-len321');
     assert.ok(!(await page.content()).includes(readFileSync(join(demo.dir, 'secret'), 'utf8').trim()));
     await enter(page, 'Filter', 'slow_commands');
     assert.equal(await page.locator('tbody tr').count(), 1);
@@ -434,6 +340,7 @@ describe('the console', () => {
     await page.getByLabel('Raft address').fill(demo.raft(4));
     await page.getByLabel('Node id').fill('4');
     await confirm(page, 'Add node');
+    await confirm(page, 'Done');
     await shows(row(page, 4), 'Learner');
     await demo.redis(4, 'RAFT.CLUSTER', 'JOIN', demo.raft(1));
     await shows(card(page, 'Summary'), /Healthy.*4 of 4/);
@@ -533,6 +440,7 @@ describe('the console', () => {
     await shows(page.getByRole('log'), `NOPERM User ${MARKUP} has no permissions`);
 
     await button(page, 'Sign out').click();
+    assert.doesNotMatch(await page.content(), /FLUSHALL/);
     await signIn(page, 'blind', 'password');
     await card(page, 'Commands').waitFor();
     assert.equal(await page.getByRole('article').count(), 0);

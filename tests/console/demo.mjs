@@ -1,9 +1,9 @@
-// Runs `raft-proxy demo` on stand-ins for Kiwi. `BIN_DIR` holds both programs.
+// Runs `raft-proxy demo`, by default on three stand-ins for Kiwi. `BIN_DIR` holds both programs.
 
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 export const PATIENCE_MS = 60_000;
 
 /** @param {string} name */
-const program = (name) => join(process.env.BIN_DIR ?? assert.fail('BIN_DIR is not set'), name);
+export const program = (name) => join(process.env.BIN_DIR ?? assert.fail('BIN_DIR is not set'), name);
 
 /**
  * @template T
@@ -46,6 +46,9 @@ async function freePort() {
   }
 }
 
+/** @type {(command: string, ...args: string[]) => Promise<string>} */
+export const run = async (command, ...args) => (await promisify(execFile)(command, args)).stdout.trim();
+
 export class Demo {
   dir = mkdtempSync(join(tmpdir(), 'raft-proxy-console-'));
   /** @type {Map<number, {port: number, pid: number, kiwiPid: number, url: string}>} */
@@ -53,6 +56,22 @@ export class Demo {
   /** @type {import('node:child_process').ChildProcess[]} */
   #children = [];
   #environment = { ...process.env };
+  #port = 0;
+
+  /**
+   * @param {object} options
+   * @param {boolean} [options.isEmbedded] One node with the embedded engine.
+   * @param {boolean} [options.hasTls] The consoles also serve TLS, where a certificate signs in the user `admin`.
+   * @param {number} [options.keys] Keys that the first Kiwi has beforehand.
+   */
+  constructor(options = {}) {
+    this.options = options;
+  }
+
+  /** @param {string} name */
+  pem(name) {
+    return join(this.dir, 'certificates', `${name}.pem`);
+  }
 
   /**
    * @param {string} command
@@ -66,7 +85,37 @@ export class Demo {
   }
 
   async start() {
-    const args = ['--port', `${await freePort()}`, '--dir', this.dir, '--backend', 'kiwi', '--kiwi-bin', program('kiwi-stand-in')];
+    this.#port = await freePort();
+    if (this.options.keys) await this.#fillKiwi(this.options.keys);
+    if (this.options.hasTls) await this.#enableTls();
+    await this.launch();
+    if (this.options.hasTls) await this.redis(1, 'ACL', 'SETUSER', 'admin', 'on', '+@all', '~*');
+  }
+
+  /** @param {number} count */
+  async #fillKiwi(count) {
+    const [dir, port] = [join(this.dir, 'node1', 'kiwi', 'data'), `${this.#port + 1000}`];
+    mkdirSync(dir, { recursive: true });
+    this.spawn(program('kiwi-stand-in'), ['--port', port, '--data-dir', dir]);
+    await waitFor('the Kiwi', () => run('redis-cli', '-p', port, 'PING').catch(() => null));
+    await run('redis-cli', '-e', '-p', port, 'MSET', ...Array.from({ length: count }, (_, index) => [`key:${index}`, 'value']).flat());
+    await this.halt();
+  }
+
+  async #enableTls() {
+    await run(program('raft-proxy'), 'cert', join(this.dir, 'certificates'), '--node', '127.0.0.1', '--client', 'admin');
+    const options = {
+      MODE: 'allow', CLIENT_AUTH: 'required', AUTH_CLIENTS_USER: 'CN',
+      CERT_FILE: this.pem('node-127.0.0.1'), KEY_FILE: this.pem('node-127.0.0.1-key'), CA_FILE: this.pem('ca'),
+    };
+    for (const [name, value] of Object.entries(options)) this.#environment[`RAFT_PROXY_TLS_HTTP_${name}`] = value;
+  }
+
+  /** Runs the demo, and waits until it has a leader. */
+  async launch() {
+    const count = this.options.isEmbedded ? 1 : 3;
+    const backend = this.options.isEmbedded ? [] : ['--backend', 'kiwi', '--kiwi-bin', program('kiwi-stand-in')];
+    const args = ['--port', `${this.#port}`, '--dir', this.dir, '--nodes', `${count}`, ...backend];
     const { stdout, stderr } = this.spawn(program('raft-proxy'), ['demo', ...args]);
     let said = '';
     stderr.on('data', (text) => (said += text));
@@ -76,15 +125,25 @@ export class Demo {
     }
     stdout.resume();
     const urls = said.match(/http:\S+/g) ?? [];
-    for (const [, id, port, pid, kiwiPid] of said.matchAll(/node (\d) +\S+:(\d+) +\w+ +pid (\d+).* pid (\d+)/g)) {
+    for (const [, id, port, pid, kiwiPid] of said.matchAll(/node (\d) +\S+:(\d+) +\w+ +pid (\d+)(?:.* pid (\d+))?/g)) {
       this.#nodes.set(+id, { port: +port, pid: +pid, kiwiPid: +kiwiPid, url: urls[+id - 1] });
     }
-    assert.ok(this.#nodes.size === 3 && urls.length === 3, `the demo said: ${said}`);
+    assert.ok(this.#nodes.size === count && urls.length === count, `the demo said: ${said}`);
+    for (const url of urls) await waitFor(url, () => fetch(new URL('/readyz', url)).then(({ ok }) => ok, () => false));
   }
 
   /** @param {number} id */
   node(id) {
     return this.#nodes.get(id) ?? assert.fail(`there is no node ${id}`);
+  }
+
+  /**
+   * Kills a node, and waits until it is gone.
+   * @param {number} id
+   */
+  async kill(id) {
+    process.kill(this.node(id).pid, 'SIGKILL');
+    await waitFor('the exit', () => Promise.resolve().then(() => !process.kill(this.node(id).pid, 0)).catch(() => true));
   }
 
   /** @param {number} id */
@@ -106,7 +165,7 @@ export class Demo {
   async startOther(id, flags) {
     const port = this.node(1).port + id - 1;
     const http = `127.0.0.1:${port + 1000}`;
-    this.#environment = { ...process.env, RAFT_PROXY_CLUSTER_SECRET: readFileSync(join(this.dir, 'secret'), 'utf8') };
+    this.#environment = { ...this.#environment, RAFT_PROXY_CLUSTER_SECRET: readFileSync(join(this.dir, 'secret'), 'utf8') };
     const { pid = NaN } = this.spawn(program('raft-proxy'), [
       'serve', '--until-stdin-closes', ...flags.includes('--cluster-size') ? [] : ['--node-id', `${id}`],
       '--node-data-dir', join(this.dir, `other${id}`),
@@ -122,7 +181,7 @@ export class Demo {
    * @param {...string} args
    */
   async redis(id, ...args) {
-    return (await promisify(execFile)('redis-cli', ['-e', '-p', `${this.node(id).port}`, ...args])).stdout.trim();
+    return run('redis-cli', '-e', '-p', `${this.node(id).port}`, ...args);
   }
 
   /**
@@ -141,10 +200,15 @@ export class Demo {
     return waitFor('a leader', async () => (await this.get(id, '/cluster/status')).leader);
   }
 
-  async stop() {
-    for (const child of this.#children.reverse()) {
+  /** Stops all processes, and keeps their data. */
+  async halt() {
+    for (const child of this.#children.splice(0).reverse()) {
       if (child.exitCode === null && child.signalCode === null && child.kill()) await once(child, 'exit');
     }
+  }
+
+  async stop() {
+    await this.halt();
     rmSync(this.dir, { recursive: true });
   }
 }

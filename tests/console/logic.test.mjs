@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { formatReply, glob, unescaped } from '../../proxy/console/commands.mjs';
+import { formatReply } from '../../proxy/console/commands.mjs';
 import { bytes, duration, latency } from '../../proxy/console/format.mjs';
 import { axis, quantile, rate, sum } from '../../proxy/console/series.mjs';
+import { glob, namesOf, unescaped, withoutPartial } from '../../proxy/console/text.mjs';
 
 /** @type {(values: [number, number][], labels?: Record<string, string>) => HistorySeries} */
 const series = (values, labels = {}) => ({ labels, values });
@@ -46,6 +47,17 @@ test('a pattern keeps the escapes of displayed keys and those of the glob', () =
   assert.equal(glob(String.raw`\xff\n\*\\n*`), String.raw`\xff\n\\*\\\\n*`);
   assert.equal(glob('a\\'), 'a\\\\');
   assert.equal(unescaped(String.raw`\xe2\x80\x8b\\x41\t%`), '\u200b\\x41\t%');
+});
+
+test('a typed name is looked up with its escapes and without', () => {
+  assert.deepEqual(['a[1]', String.raw`a\[1`, String.raw`\xff`, 'a\\'].map(namesOf), [
+    ['a[1]'], ['a[1', String.raw`a\\[1`], [String.raw`\xff`, String.raw`\\xff`], ['a\\\\'],
+  ]);
+});
+
+test('a page ends before an incomplete character or line break', () => {
+  const cuts = String.raw`é \\xc3 \\r \xc2\xa0 \r \\\xc3 \xe9\x94 \xf0\x9f\x98`.split(' ').map((tail) => withoutPartial(`a${tail}`).cut);
+  assert.deepEqual(cuts, [0, 0, 0, 0, 1, 1, 2, 3]);
 });
 
 test('nested replies are laid out as in redis-cli', () => {

@@ -1,5 +1,6 @@
 //! `raft-proxy status`: a table of nodes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -41,12 +42,8 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
         let last = members.iter().filter_map(|member| member.node.as_ref()).map(|node| node.last_log).max();
         let rows = members.iter().map(|member| row(member, last.unwrap_or(0), contents.get(&member.id)));
         terminal::print_table(rows);
-        match contents.values().filter_map(|content| content.equal_ms).max() {
-            Some(ms) => println!("The replicas last compared equal at {}.", rfc3339(ms)),
-            None if contents.len() > 1 => {
-                println!("No comparison of the replicas has passed since they started.")
-            }
-            None => {}
+        if contents.len() > 1 {
+            println!("{}", comparison(&members, &contents));
         }
         conditions.iter().for_each(terminal::print_wrapped);
     }
@@ -66,6 +63,18 @@ pub(super) fn ask_verdict(address: &str, login: &Login, patience: Duration) -> R
 fn parse<T: DeserializeOwned>(address: &str, json: &str) -> Result<T, Failure> {
     serde_json::from_str(json)
         .map_err(Failure::because(format!("{address} returned a status in an unexpected format")))
+}
+
+/// The newest comparison that found no difference, and the members that it left out.
+fn comparison(members: &[MemberStatus], contents: &BTreeMap<u64, Content>) -> String {
+    let results = contents.values().filter(|content| !content.compared.is_empty());
+    let Some((ms, ids)) = results.filter_map(|content| Some((content.equal_ms?, &content.compared))).max()
+    else {
+        return "No comparison of the replicas has passed since they started.".to_owned();
+    };
+    let others: Vec<u64> = members.iter().map(|member| member.id).filter(|id| !ids.contains(id)).collect();
+    let rest = if others.is_empty() { String::new() } else { format!(", without nodes {others:?}") };
+    format!("Nodes {ids:?} last compared equal at {}{rest}.", rfc3339(ms))
 }
 
 fn row(member: &MemberStatus, last: u64, content: Option<&Content>) -> Row {
@@ -93,14 +102,14 @@ fn row(member: &MemberStatus, last: u64, content: Option<&Content>) -> Row {
 fn storage(node: &NodeStatus, content: Option<&Content>) -> String {
     let mebibytes = |bytes| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
     let size = match content {
-        Some(Content { keys, bytes: Some(bytes), .. }) => format!("{keys} keys, {}", mebibytes(*bytes)),
-        Some(Content { keys, .. }) => format!("{keys} keys"),
-        None => format!("{} on disk", mebibytes(node.storage.bytes)),
+        Some(Content { keys, bytes: Some(bytes), .. }) => format!("{keys} keys, {}, ", mebibytes(*bytes)),
+        Some(Content { keys, .. }) => format!("{keys} keys, "),
+        None => String::new(),
     };
     let health = match node.busy.duration() {
         Some(_) => &node.busy.to_string(),
         None if node.storage.ok => "ok",
         None => &node.storage.detail,
     };
-    format!("{}, {size}, {health}", node.storage_kind)
+    format!("{}, {size}{health}", node.storage_kind)
 }

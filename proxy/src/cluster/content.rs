@@ -10,21 +10,26 @@ use serde::{Deserialize, Serialize};
 use super::respondent::{Topic, ask_reachable};
 use crate::local_commands::info::key_count;
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Content {
     pub(crate) keys: u64,
     /// The logical size, if the storage knows it.
     pub(crate) bytes: Option<u64>,
     /// When a comparison last found no difference, since the member's start. Unix milliseconds.
     pub(crate) equal_ms: Option<u64>,
+    /// The members that took part in that comparison. The previous release does not report them.
+    #[serde(default)]
+    pub(crate) compared: Vec<NodeId>,
 }
 
 impl Content {
     pub(super) async fn of(handle: &Handle) -> Self {
+        let (equal_ms, compared) = handle.proxies().compared_equal().filter(|(_, ids)| ids.len() > 1).unzip();
         Self {
             keys: key_count(handle).await,
             bytes: handle.adapter().live_bytes(),
-            equal_ms: handle.proxies().compared_equal_ms(),
+            equal_ms,
+            compared: compared.unwrap_or_default(),
         }
     }
 

@@ -22,7 +22,9 @@ pub(super) fn conditions(members: &[MemberStatus]) -> Vec<Condition> {
             (!node.storage.ok)
                 .then(|| kind::STORAGE_DOWN.on(id, format!("storage: {}", node.storage.detail))),
         );
-        found.extend(node.alarms.iter().map(|alarm| {
+        // A storage that stays down also raises an alarm, which has the name of the condition.
+        let alarms = node.alarms.iter().filter(|alarm| node.storage.ok || alarm.name != kind::STORAGE_DOWN.0);
+        found.extend(alarms.map(|alarm| {
             if alarm.is_parked() { kind::PARKED.on(id, &alarm.detail) } else { kind::ALARM.on(id, alarm) }
         }));
         found.extend(

@@ -47,6 +47,7 @@ impl fmt::Display for Condition {
 pub(crate) struct Verdict {
     pub(crate) members: Vec<MemberStatus>,
     pub(crate) conditions: Vec<Condition>,
+    /// Empty while the cluster does not hold the clients' data, as before an adoption.
     pub(crate) contents: BTreeMap<u64, Content>,
 }
 
@@ -63,8 +64,7 @@ impl Verdict {
                 conditions.push(kind::MEMBER_DOWN.on(member.id, "partitioned"));
             }
         }
-        conditions.extend(of_service(shared).await.into_iter().flatten());
-        conditions.extend(of_detaching(shared, &members).await);
+        conditions.extend(of_cluster(shared, &members).await);
         for (id, causes) in
             ask_reachable(&shared.handle, &members, Topic::Replicas, shared.replicas.refusals.causes()).await
         {
@@ -75,10 +75,11 @@ impl Verdict {
     }
 
     pub(crate) async fn with_contents(shared: &Shared, members: Vec<MemberStatus>) -> Self {
-        Self {
-            contents: Content::of_members(&shared.handle, &members).await,
-            ..Self::new(shared, members).await
-        }
+        let contents = match shared.adoption.gate.route(&shared.handle).await {
+            Some(Route::Cluster) | None => Content::of_members(&shared.handle, &members).await,
+            Some(_) => BTreeMap::new(),
+        };
+        Self { contents, ..Self::new(shared, members).await }
     }
 }
 
@@ -93,6 +94,11 @@ pub(crate) async fn publish(shared: &Arc<Shared>) {
         }
     });
     let _ = tokio::time::timeout(SCRAPE_WAIT, update).await;
+}
+
+/// The conditions that concern no single member. It asks no other node.
+pub(crate) async fn of_cluster(shared: &Shared, members: &[MemberStatus]) -> Vec<Condition> {
+    of_service(shared).await.into_iter().flatten().chain(of_detaching(shared, members).await).collect()
 }
 
 /// What keeps healthy members from accepting writes or making backups.

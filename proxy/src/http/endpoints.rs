@@ -64,7 +64,7 @@ const ENDPOINTS: &[Endpoint] = &[
     endpoint(
         "GET",
         "/cluster/events",
-        "the elections, alarms and membership changes that this node has observed",
+        "the elections, alarms, conditions and membership changes that this node has observed",
     )
     .needing(INFO),
     endpoint("GET", "/cluster/health", "all links between the members, and the resulting health")
@@ -77,7 +77,8 @@ const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/log-level", "the log levels, by target").needing(CONFIG_GET),
     endpoint("PUT", "/log-level", "changes the log levels").needing(&["CONFIG", "SET"]),
     endpoint("GET", "/ui", "the web console"),
-    endpoint("GET", "/ui/state", "what the console shows to the request's user").taking(&["slow_log"]),
+    endpoint("GET", "/ui/state", "what the console shows to the request's user")
+        .taking(&["slow_log", "disk", "aliases"]),
     endpoint("POST", console::commands::PATH, "runs the console's commands, each with its own permissions"),
 ];
 

@@ -23,7 +23,7 @@ mod login;
 mod migrate;
 mod modules;
 mod nodes;
-mod parameters;
+pub(crate) mod parameters;
 mod pause;
 mod pubsub;
 mod redis_cluster;

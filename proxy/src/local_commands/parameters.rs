@@ -130,6 +130,11 @@ const ALIASES: &[Alias] = &[
 const KIB: i64 = 1 << 10;
 const GIB: i64 = 1 << 30;
 
+/// Each alias, and the name of its option.
+pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    ALIASES.iter().map(|alias| (alias.name, alias.option))
+}
+
 /// All names and current values, sorted. Secrets are masked, including `requirepass`, which Redis shows.
 pub(super) fn all(config: &ClusterConfig) -> Vec<(Cow<'static, str>, String)> {
     let names =

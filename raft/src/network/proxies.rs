@@ -55,7 +55,7 @@ pub struct Proxies {
     leader: watch::Sender<Leader>,
     is_cut_off: watch::Sender<bool>,
     differing_keys: watch::Sender<Vec<String>>,
-    compared_equal_ms: watch::Sender<Option<u64>>,
+    compared_equal: watch::Sender<Option<(u64, Vec<NodeId>)>>,
 }
 
 impl Proxies {
@@ -92,13 +92,14 @@ impl Proxies {
         self.differing_keys.borrow().clone()
     }
 
-    /// When a comparison of all content last found no difference, in Unix milliseconds; `None` if none has since the start.
-    pub fn compared_equal_ms(&self) -> Option<u64> {
-        *self.compared_equal_ms.borrow()
+    /// When the last comparison of all content ended, in Unix milliseconds, and the members that it found equal. `None` if
+    /// it found a difference, or none has ended since the start.
+    pub fn compared_equal(&self) -> Option<(u64, Vec<NodeId>)> {
+        self.compared_equal.borrow().clone()
     }
 
-    pub(crate) fn set_compared_equal(&self, unix_ms: u64) {
-        self.compared_equal_ms.send_replace(Some(unix_ms));
+    pub(crate) fn set_compared_equal(&self, result: Option<(u64, Vec<NodeId>)>) {
+        self.compared_equal.send_replace(result);
     }
 
     /// Returns whether the keys have changed.

@@ -20,6 +20,7 @@ use crate::http::credentials::{self, Login};
 use crate::http::{audited, origin};
 use crate::resp::client::{Pipeline, Value, read_value};
 use crate::resp::inline;
+use crate::resp::lookup::find;
 use crate::shared::Shared;
 use crate::telemetry::redacted;
 
@@ -39,6 +40,11 @@ struct Body {
     /// Whether commands that change something may run.
     #[serde(default)]
     confirmed: bool,
+    /// Runs nothing. Each reply says whether the user may run the command.
+    #[serde(default)]
+    dry_run: bool,
+    /// The process that the commands are meant for. Another one gives the same ids to other clients.
+    run_id: Option<String>,
 }
 
 struct Command<'a> {
@@ -57,7 +63,17 @@ pub(in crate::http) async fn answer(
     }
     let (user, body) = (admitted?, call.json::<Body>()?);
     let mut lines: Vec<Vec<u8>> = body.commands.into_iter().map(String::into_bytes).collect();
-    let commands = lines.iter_mut().map(|line| parse(line, body.confirmed)).collect::<Result<Vec<_>, _>>()?;
+    let is_confirmed = body.confirmed || body.dry_run;
+    let commands = lines.iter_mut().map(|line| parse(line, is_confirmed)).collect::<Result<Vec<_>, _>>()?;
+    if body.run_id.is_some_and(|run_id| run_id != shared.run_id) {
+        return Err(Failure::new(StatusCode::GONE, "the node has restarted"));
+    }
+    if body.dry_run {
+        let permits = |Command { args, .. }: &Command<'_>| {
+            find(args).is_ok_and(|found| user.check((found.spec, found.parent, args)).is_ok())
+        };
+        return HttpResponse::json(&json!({ "replies": commands.iter().map(permits).collect::<Vec<_>>() }));
+    }
 
     let mut pipeline = Pipeline::default();
     commands.iter().for_each(|command| pipeline.push(&command.args));
@@ -67,7 +83,9 @@ pub(in crate::http) async fn answer(
     audit.ended(&commands, &replies).await;
     let replies = replies?;
     adapter::blocking(|| {
-        HttpResponse::json(&json!({ "replies": replies.iter().map(to_json).collect::<Vec<_>>() }))
+        HttpResponse::json(
+            &json!({ "replies": replies.iter().map(to_json).collect::<Vec<_>>(), "run_id": shared.run_id }),
+        )
     })
 }
 
@@ -117,8 +135,7 @@ async fn run(
     database: u8,
     commands: Pipeline,
 ) -> Result<Vec<Value>, Failure> {
-    let unknown =
-        || Failure::new(StatusCode::GATEWAY_TIMEOUT, "there was no readable reply; the command may have run");
+    let unknown = || Failure::new(StatusCode::GATEWAY_TIMEOUT, "there was no readable reply");
     let (count, addresses) = (commands.count, (call.peer.address, credentials::at(&shared.config.load())));
     let mut stream =
         in_process::run(shared, addresses, user, database, commands).take(MAX_REPLY_BYTES as u64 + 1);

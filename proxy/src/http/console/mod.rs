@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`assets`] | the embedded files |
 //! | [`commands`] | `/ui/commands`: runs commands as the request's user |
+//! | [`disk`] | the space that the data directory takes |
 //! | [`effect`] | which commands are refused or need confirmation |
 //! | [`text`] | bytes as text |
 //! | [`view`] | `/ui/state`: what one user may see and do |
 
 pub(super) mod assets;
 pub(super) mod commands;
+mod disk;
 mod effect;
 mod text;
 pub(super) mod view;

@@ -5,6 +5,7 @@
 use adapter::clock::unix_ms;
 use serde_json::{Map, Value, json};
 
+use super::disk::DiskUsage;
 use super::text::printable;
 use crate::conditions::Verdict;
 use crate::http::answer::{Failure, HttpResponse};
@@ -12,7 +13,7 @@ use crate::http::call::HttpRequest;
 use crate::http::credentials::{self, Login};
 use crate::http::timeline::Timeline;
 use crate::http::{audited, origin};
-use crate::local_commands::info;
+use crate::local_commands::{info, parameters};
 use crate::shared::Shared;
 use crate::stats::slow_log::Entry;
 
@@ -62,6 +63,11 @@ pub(in crate::http) async fn answer(
         let entries: Vec<Value> = shared.slow_log.newest(SLOW_ENTRIES).iter().map(|entry| slow(entry)).collect();
         json!({ "threshold_us": config.log.slow_command_us, "total": shared.slow_log.len(), "entries": entries })
     });
+    let disk = match (call.switch("disk")? && info.is_ok()).then(|| config.node.data_dir.clone()) {
+        Some(directory) => tokio::task::spawn_blocking(move || DiskUsage::of(&directory)).await.ok(),
+        None => None,
+    };
+    let aliases = call.switch("aliases")?.then(|| parameters::aliases().collect::<Vec<_>>());
     let method = match login {
         Login::User(_) => "password",
         Login::Certified(_) => "certificate",
@@ -72,6 +78,8 @@ pub(in crate::http) async fn answer(
         "denied": denied,
         "cluster": cluster,
         "slow_log": slow_log,
+        "disk": disk,
+        "aliases": aliases,
     }))
 }
 

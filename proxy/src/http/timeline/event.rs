@@ -1,10 +1,13 @@
 //! The events of the timeline, and how they follow from what a node observes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft::health::{HealthView, MemberHealth, MemberState};
 use raft::types::NodeId;
 use serde::{Deserialize, Serialize};
+
+/// The message of each condition, by its name.
+pub(super) type Conditions = BTreeMap<String, String>;
 
 /// A change that this node has observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,64 +50,110 @@ pub(super) enum Event {
         member: NodeId,
         name: String,
     },
+    /// A condition of the whole cluster has begun.
+    ConditionRaised {
+        name: String,
+        detail: String,
+    },
+    ConditionCleared {
+        name: String,
+    },
 }
 
-/// Turns successive observations into events.
+/// Turns successive observations into events. A state that has been recorded is no event, also after a restart.
 #[derive(Debug, Default)]
 pub(super) struct Observer {
     /// The leader and its term.
     leader: Option<(NodeId, u64)>,
-    /// None until there has been a quorum: a starting node has not lost one.
+    /// Whether this run has seen a leader: a starting node has not lost one.
+    had_leader: bool,
+    /// None until there has been a quorum, for the same reason.
     quorum: Option<bool>,
-    members: BTreeMap<NodeId, MemberHealth>,
+    /// Whether each member votes.
+    voters: BTreeMap<NodeId, bool>,
+    /// A member is assumed to be up until observed otherwise.
+    states: BTreeMap<NodeId, MemberState>,
+    alarms: BTreeSet<(NodeId, String)>,
+    conditions: BTreeSet<String>,
 }
 
 impl Observer {
-    /// What has changed since the last call.
-    pub(super) fn observe(&mut self, leader: Option<(NodeId, u64)>, view: HealthView) -> Vec<Event> {
-        let mut events = Vec::new();
-        match (std::mem::replace(&mut self.leader, leader), leader) {
-            (before, Some((member, term))) if before != leader => events.push(Event::Leader { member, term }),
-            (Some((member, _)), None) => events.push(Event::LeaderLost { member }),
+    /// Takes over the state that an event leads to.
+    pub(super) fn apply(&mut self, event: &Event) {
+        match event {
+            Event::Leader { member, term } => self.leader = Some((*member, *term)),
+            Event::LeaderLost { .. } => self.leader = None,
+            Event::MemberState { member, state } => _ = self.states.insert(*member, *state),
+            Event::MemberRemoved { member } => {
+                self.states.remove(member);
+                self.alarms.retain(|(id, _)| id != member);
+            }
+            Event::AlarmRaised { member, name, .. } => _ = self.alarms.insert((*member, name.clone())),
+            Event::AlarmCleared { member, name } => _ = self.alarms.remove(&(*member, name.clone())),
+            Event::ConditionRaised { name, .. } => _ = self.conditions.insert(name.clone()),
+            Event::ConditionCleared { name } => _ = self.conditions.remove(name),
             _ => {}
         }
-        self.observe_members(view.members, &mut events);
+    }
+
+    /// What has changed since the last call.
+    pub(super) fn observe(&mut self, leader: Option<(NodeId, u64)>, view: &HealthView) -> Vec<Event> {
+        let mut events = Vec::new();
+        match (self.leader, leader) {
+            (before, Some((member, term))) if before != leader => events.push(Event::Leader { member, term }),
+            (Some((member, _)), None) if self.had_leader => events.push(Event::LeaderLost { member }),
+            _ => {}
+        }
+        self.had_leader |= leader.is_some();
+        self.observe_members(&view.members, &mut events);
         match (self.quorum, view.quorum) {
             (Some(true), false) => events.push(Event::QuorumLost),
             (Some(false), true) => events.push(Event::QuorumRestored),
             _ => {}
         }
         self.quorum = (view.quorum || self.quorum.is_some()).then_some(view.quorum);
+        events.iter().for_each(|event| self.apply(event));
         events
     }
 
-    fn observe_members(&mut self, members: Vec<MemberHealth>, events: &mut Vec<Event>) {
-        let mut earlier = std::mem::take(&mut self.members);
+    /// Like [`Self::observe`], for the conditions.
+    pub(super) fn observe_conditions(&mut self, now: &Conditions) -> Vec<Event> {
+        let before = std::mem::replace(&mut self.conditions, now.keys().cloned().collect());
+        let ended = before.iter().filter(|name| !now.contains_key(*name));
+        let begun = now.iter().filter(|(name, _)| !before.contains(*name));
+        let raised =
+            begun.map(|(name, detail)| Event::ConditionRaised { name: name.clone(), detail: detail.clone() });
+        ended.map(|name| Event::ConditionCleared { name: name.clone() }).chain(raised).collect()
+    }
+
+    fn observe_members(&mut self, members: &[MemberHealth], events: &mut Vec<Event>) {
+        let voters = members.iter().map(|member| (member.id, member.voter)).collect();
+        let mut earlier = std::mem::replace(&mut self.voters, voters);
         let is_first = earlier.is_empty();
-        for mut now in members {
-            let (member, before) = (now.id, earlier.remove(&now.id));
-            match (before.as_ref().map(|before| before.voter), now.voter) {
-                (None, voter) if !is_first => events.push(Event::MemberAdded { member, voter }),
+        for &MemberHealth { id: member, voter, state, heard_ms, ref alarms, .. } in members {
+            match (earlier.remove(&member), voter) {
+                (None, _) if !is_first => events.push(Event::MemberAdded { member, voter }),
                 (Some(false), true) => events.push(Event::MemberPromoted { member }),
                 (Some(true), false) => events.push(Event::MemberDemoted { member }),
                 _ => {}
             }
-            // A member is assumed to be up until observed otherwise.
-            let (state, alarms) =
-                before.map_or((MemberState::Up, Vec::new()), |before| (before.state, before.alarms));
-            if now.state == MemberState::Unknown {
-                now.state = state;
-            } else if now.state != state {
-                events.push(Event::MemberState { member, state: now.state });
+            if ![MemberState::Unknown, *self.states.get(&member).unwrap_or(&MemberState::Up)].contains(&state)
+            {
+                events.push(Event::MemberState { member, state });
             }
-            for alarm in now.alarms.iter().filter(|new| alarms.iter().all(|old| old.name != new.name)) {
-                let (name, detail) = (alarm.name.clone(), alarm.detail.clone());
-                events.push(Event::AlarmRaised { member, name, detail });
+            for new in alarms.iter().filter(|new| !self.alarms.contains(&(member, new.name.clone()))) {
+                events.push(Event::AlarmRaised {
+                    member,
+                    name: new.name.clone(),
+                    detail: new.detail.clone(),
+                });
             }
-            for alarm in alarms.into_iter().filter(|old| now.alarms.iter().all(|new| old.name != new.name)) {
-                events.push(Event::AlarmCleared { member, name: alarm.name });
+            // A member that has not reported yet may still have its alarms.
+            for (_, name) in self.alarms.iter().filter(|(id, _)| *id == member && heard_ms.is_some()) {
+                if alarms.iter().all(|alarm| alarm.name != *name) {
+                    events.push(Event::AlarmCleared { member, name: name.clone() });
+                }
             }
-            self.members.insert(member, now);
         }
         events.extend(earlier.into_keys().map(|member| Event::MemberRemoved { member }));
     }
@@ -122,7 +171,7 @@ mod tests {
             id,
             voter,
             state,
-            heard_ms: None,
+            heard_ms: Some(0),
             clock_skew_ms: None,
             connections: None,
             alarms: Vec::new(),
@@ -134,7 +183,7 @@ mod tests {
     fn startup_is_not_an_outage_and_an_outage_is_recorded_once() {
         let mut observer = Observer::default();
         let mut observe = |leader, quorum, other| {
-            observer.observe(leader, view(quorum, &[(1, true, Up), (2, true, other)]))
+            observer.observe(leader, &view(quorum, &[(1, true, Up), (2, true, other)]))
         };
         assert_eq!(observe(None, false, Unknown), []);
         assert_eq!(observe(Some((2, 1)), true, Up), [Event::Leader { member: 2, term: 1 }]);
@@ -152,9 +201,29 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_repeats_no_event_and_records_what_has_ended() {
+        let mut faulty = view(true, &[(1, true, Up), (2, true, Up), (3, true, Dead)]);
+        faulty.members[1].alarms.push(Alarm { name: "slow-disk".to_owned(), detail: String::new() });
+        let closed = Conditions::from([("read-only".to_owned(), "closed".to_owned())]);
+        let mut first = Observer::default();
+        let recorded = [first.observe(Some((2, 5)), &faulty), first.observe_conditions(&closed)].concat();
+        assert_eq!(recorded.len(), 4, "{recorded:?}");
+
+        let mut observer = Observer::default();
+        recorded.iter().for_each(|event| observer.apply(event));
+        let mut starting = view(false, &[(1, true, Up), (2, true, Unknown), (3, true, Unknown)]);
+        starting.members[1].heard_ms = None;
+        assert_eq!(observer.observe(None, &starting), []);
+        assert_eq!(observer.observe(Some((2, 5)), &faulty), []);
+        assert_eq!(observer.observe_conditions(&closed), []);
+        let opened = Event::ConditionCleared { name: "read-only".to_owned() };
+        assert_eq!(observer.observe_conditions(&Conditions::new()), [opened]);
+    }
+
+    #[test]
     fn membership_changes_and_alarms_are_recorded() {
         let mut observer = Observer::default();
-        let mut observe = |view| observer.observe(None, view);
+        let mut observe = |view| observer.observe(None, &view);
         let alarmed = |detail: &str| {
             let mut view = view(true, &[(2, true, Up)]);
             view.members[0].alarms.push(Alarm { name: "slow-disk".to_owned(), detail: detail.to_owned() });

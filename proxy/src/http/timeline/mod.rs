@@ -1,4 +1,4 @@
-//! `/cluster/events`: the elections, alarms and membership changes that this node has observed.
+//! `/cluster/events`: the elections, alarms, conditions and membership changes that this node has observed.
 //!
 //! | module | subject |
 //! |---|---|
@@ -13,20 +13,24 @@ use std::time::Duration;
 
 use adapter::clock::unix_ms;
 use raft::proxies::LeaderPlace;
+use raft::status::Role;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::answer::{Failure, HttpResponse};
+use crate::conditions;
 use crate::metrics::history;
 use crate::shared::Shared;
-use event::{Event, Observer};
+use event::{Conditions, Event, Observer};
 
 /// The maximum number of entries kept.
 const MAX_ENTRIES: usize = 1000;
 /// How often the health view is observed. A change of the leader is observed at once.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often the conditions are observed.
+const CONDITIONS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Entry {
@@ -56,17 +60,36 @@ impl Timeline {
     pub(super) async fn record(&self, shared: &Shared) {
         let config = shared.config.load_full();
         let (directory, retention) = (history::directory(&config), config.metrics.history_retention);
-        // A stalled disk must not delay the observation of the alarm that it causes.
+        let mut observer = Observer::default();
+        if !retention.is_zero() {
+            let path = directory.clone();
+            // A blocking task fails only while the runtime shuts down.
+            let earlier = spawn_blocking(move || file::read(&path)).await.unwrap_or_default();
+            earlier.iter().for_each(|entry| observer.apply(&entry.event));
+            self.0.send_replace(earlier);
+        }
+        // A stalled disk or storage must not delay the observation of the alarm that it causes.
         let keep = async {
             if !retention.is_zero() {
                 self.keep(&directory).await;
             }
         };
-        tokio::join!(self.observe(shared, retention), keep);
+        let conditions = watch::Sender::new(None);
+        tokio::join!(
+            self.observe(shared, observer, &conditions, retention),
+            watch_conditions(shared, &conditions),
+            keep
+        );
     }
 
-    async fn observe(&self, shared: &Shared, retention: Duration) {
-        let (mut leaders, mut observer) = (shared.handle.proxies().leader(), Observer::default());
+    async fn observe(
+        &self,
+        shared: &Shared,
+        mut observer: Observer,
+        conditions: &watch::Sender<Option<Conditions>>,
+        retention: Duration,
+    ) {
+        let mut leaders = shared.handle.proxies().leader();
         let is_clustered = shared.is_clustered();
         self.add(vec![Event::Started], retention);
         loop {
@@ -76,7 +99,14 @@ impl Timeline {
                 LeaderPlace::Member(member) => Some(member),
                 LeaderPlace::Here | LeaderPlace::Nowhere => None,
             };
-            self.add(observer.observe(member.map(|member| (member, leader.term)), view), retention);
+            let leader = member.map(|member| (member, leader.term));
+            // A removed node hears nothing from the members, which says nothing about them.
+            if shared.handle.status().role != Role::Removed {
+                self.add(observer.observe(leader, &view), retention);
+            }
+            if let Some(conditions) = &*conditions.borrow() {
+                self.add(observer.observe_conditions(conditions), retention);
+            }
             tokio::select! {
                 Ok(()) = leaders.changed() => {}
                 () = sleep(INTERVAL) => {}
@@ -98,12 +128,8 @@ impl Timeline {
         });
     }
 
-    /// Loads the entries of earlier runs, and then writes the file after each change.
+    /// Writes the file after each change.
     async fn keep(&self, directory: &Path) {
-        let path = directory.to_owned();
-        // A blocking task fails only while the runtime shuts down.
-        let Ok(earlier) = spawn_blocking(move || file::read(&path)).await else { return };
-        self.0.send_modify(|entries| drop(entries.splice(..0, earlier)));
         let (mut changes, mut was_failing) = (self.0.subscribe(), false);
         loop {
             let (path, entries) = (directory.to_owned(), changes.borrow_and_update().clone());
@@ -116,6 +142,30 @@ impl Timeline {
             was_failing = written.is_err();
             // `self` holds the sender, so the channel stays open.
             let _ = changes.changed().await;
+        }
+    }
+}
+
+/// Publishes the cluster's conditions once they have held for an interval. A node does not know them while it replays its
+/// log, or lacks a leader or its storage. Never returns.
+async fn watch_conditions(shared: &Shared, settled: &watch::Sender<Option<Conditions>>) {
+    let mut before: Option<Conditions> = None;
+    let stored = shared.handle.status().last_log;
+    loop {
+        sleep(CONDITIONS_INTERVAL).await;
+        let status = shared.handle.status();
+        let has_replayed = status.applied >= stored.min(status.last_log);
+        let is_current = (status.leader.is_some() && has_replayed)
+            || matches!(status.role, Role::Standalone | Role::Removed);
+        if !is_current || !status.storage.ok {
+            before = None;
+            continue;
+        }
+        let found = conditions::of_cluster(shared, &[]).await;
+        let now: Conditions =
+            found.into_iter().map(|condition| (condition.name, condition.message)).collect();
+        if before.replace(now.clone()).is_some_and(|before| before.keys().eq(now.keys())) {
+            settled.send_replace(Some(now));
         }
     }
 }

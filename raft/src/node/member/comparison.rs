@@ -161,9 +161,7 @@ impl Comparison {
         *content = Finding::of(tally.judge(self.replica.id, &witnesses), |_, others| {
             format!("nodes {others:?} have different content; {}", tally.describe())
         });
-        if tally.is_equal() {
-            self.replica.proxies.set_compared_equal(host::unix_ms());
-        }
+        self.replica.proxies.set_compared_equal(tally.is_equal().then(|| (host::unix_ms(), tally.members())));
         let are_new = self.replica.proxies.set_differing_keys(&tally.named);
         if let Some(finding) = content {
             if are_new || finding.is_outvoted {
