@@ -18,6 +18,7 @@ mod target;
 
 use std::collections::HashSet;
 
+use adapter::command::generic::rdb::stream_dump;
 use adapter::error::Outcome;
 use adapter::read_memory::Reservation;
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
@@ -151,11 +152,18 @@ impl Migration<'_, '_> {
     }
 
     /// Sends a key to the target.
-    async fn send(&mut self, read: Read) -> Outcome<()> {
+    async fn send(&mut self, mut read: Read) -> Outcome<()> {
+        let is_specific = stream_dump::is_version_specific(&read.value);
+        if is_specific {
+            self.settle().await?;
+        }
         let target = match &mut self.target {
             Some(target) => target,
             None => self.target.insert(Target::connect(self.request).await?),
         };
+        if is_specific && let Some(is_short) = target.has_short_back_lengths().await? {
+            read.value = adapter::blocking(|| stream_dump::repack(&read.value, is_short))?;
+        }
         let size = read.value.len();
         let (name, key) = (Bytes::from_static(b"RESTORE"), read.sent.key.clone());
         let mut command = vec![name, key, read.ttl.to_string().into(), read.value];

@@ -1,11 +1,11 @@
 //! The connection to the target of `MIGRATE`.
 //!
-//! The target is untrusted. Every command sent to it has a single-line reply, so only one line of at most
-//! [`MAX_REPLY_BYTES`] bytes is read per command.
+//! The target is untrusted, so its replies are limited to [`MAX_REPLY_BYTES`], or [`MAX_INFO_BYTES`] for `INFO`.
 
 use std::io;
 use std::time::Duration;
 
+use adapter::command::arg::parse_i64;
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use bytes::Bytes;
@@ -24,6 +24,7 @@ const NOT_ANSWERED: Stop = Stop::text("IOERR error or timeout reading to target 
 
 /// The maximum length of a reply, including its type byte and CRLF.
 const MAX_REPLY_BYTES: u64 = 1024;
+const MAX_INFO_BYTES: usize = 64 * 1024;
 
 /// A connection to the target.
 pub(super) struct Target {
@@ -90,18 +91,43 @@ impl Target {
 
     /// Reads the reply to the oldest outstanding command.
     pub(super) async fn answer(&mut self) -> Outcome<Answer> {
-        let mut line = Vec::new();
-        let mut limited = (&mut self.stream).take(MAX_REPLY_BYTES);
-        let reading = limited.read_until(b'\n', &mut line);
-        match timeout(self.patience, reading).await {
-            Ok(Ok(_)) => {}
-            _ => return Err(NOT_ANSWERED),
-        }
-        match line.strip_suffix(b"\r\n") {
-            Some([b'+', ..]) => Ok(Answer::Done),
-            Some([b'-', error @ ..]) => Ok(Answer::Refused(String::from_utf8_lossy(error).into_owned())),
+        match &self.line().await?[..] {
+            [b'+', ..] => Ok(Answer::Done),
+            [b'-', error @ ..] => Ok(Answer::Refused(String::from_utf8_lossy(error).into_owned())),
             _ => Err(NOT_ANSWERED),
         }
+    }
+
+    /// Whether the target packs streams as Redis 8.8 and Valkey 9.1 do; none if it does not tell its version. No reply
+    /// may be outstanding.
+    pub(super) async fn has_short_back_lengths(&mut self) -> Outcome<Option<bool>> {
+        self.send(vec!["INFO".into(), "server".into()]).await?;
+        let line = self.line().await?;
+        if line.starts_with(b"-") {
+            return Ok(None);
+        }
+        let len = line.strip_prefix(b"$").and_then(parse_i64).and_then(|len| usize::try_from(len).ok());
+        let mut info = vec![0; len.filter(|len| *len <= MAX_INFO_BYTES).ok_or(NOT_ANSWERED)? + 2];
+        let Ok(Ok(_)) = timeout(self.patience, self.stream.read_exact(&mut info)).await else {
+            return Err(NOT_ANSWERED);
+        };
+        let info = String::from_utf8_lossy(&info);
+        let is_at_least = |field: &str, first: (u32, u32)| {
+            let mut parts = info.lines().find_map(|line| line.strip_prefix(field))?.split('.');
+            let mut number = || parts.next()?.parse::<u32>().ok();
+            Some((number()?, number()?) >= first)
+        };
+        Ok(is_at_least("valkey_version:", (9, 1)).or_else(|| is_at_least("redis_version:", (8, 8))))
+    }
+
+    /// Reads a line, without its CRLF.
+    async fn line(&mut self) -> Outcome<Vec<u8>> {
+        let mut line = Vec::new();
+        let mut limited = (&mut self.stream).take(MAX_REPLY_BYTES);
+        let Ok(Ok(_)) = timeout(self.patience, limited.read_until(b'\n', &mut line)).await else {
+            return Err(NOT_ANSWERED);
+        };
+        line.strip_suffix(b"\r\n").map(<[u8]>::to_vec).ok_or(NOT_ANSWERED)
     }
 }
 

@@ -118,24 +118,60 @@ fn a_rewritten_aof_restores_released_entries_idempotence_and_field_deadlines() {
 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
-fn released_entries_stay_claimable_in_a_dump_for_redis_7() {
-    let mut storage = storage::on(Engine::Embedded);
-    let lines = [
-        "XADD s 1 f v",
-        "XADD s 2 f v",
-        "XGROUP CREATE s g 0",
-        "XREADGROUP GROUP g c STREAMS s >",
-        "XNACK s g FAIL IDS 1 2",
-    ];
-    replay(&mut *storage, lines.map(words).into());
-    let payload = reader(&*storage)(&words("DUMP s"));
-    let server = Stock::start(Flavor::Redis7, &["--sanitize-dump-payload", "yes"]);
-    let mut client = server.client();
-    assert_eq!(
-        client.call(&[b"RESTORE", b"s", b"0", payload.bytes().unwrap()]),
-        Frame::Status("OK".to_owned())
+fn a_dump_keeps_idempotent_ids_and_released_entries_or_is_refused() {
+    let (node, old, new) = (
+        Solo::start(&[]),
+        Stock::start(Flavor::Redis7, &[]),
+        Stock::start(Flavor::Redis8, &["--sanitize-dump-payload", "yes"]),
     );
-    client.check(&[("XAUTOCLAIM s g d 3600000 0 JUSTID", r#"["0-0", ["2-0"], []]"#)]);
+    let (mut ours, mut theirs) = (node.client(), new.client());
+    ours.check(&[("XGROUP CREATE s g 0 MKSTREAM", "+OK"), ("XCFGSET s IDMP-DURATION 86400", "+OK")]);
+    let adds = ["XADD s IDMP p a * f v", "XADD s IDMP other a * f v", "XADD s IDMP p b * f v"];
+    let ids = adds.map(|add| ours.ask(add));
+    let [first, _, last] = ids.each_ref().map(|id| id.trim_matches('"'));
+    for line in
+        ["XREADGROUP GROUP g c STREAMS s >".to_owned(), format!("XNACK s g FAIL IDS 2 {last} {first}")]
+    {
+        assert!(!ours.ask(&line).starts_with('-'), "{line}");
+        let payload = ours.call(&[b"DUMP", b"s"]);
+        for client in [&mut ours, &mut theirs] {
+            client.call_ok(&[b"RESTORE", b"copy", b"0", payload.bytes().unwrap(), b"REPLACE"]);
+            assert_eq!(adds.map(|add| client.ask(&add.replace(" s ", " copy "))), ids);
+            assert!(client.ask("XINFO STREAM copy").contains(r#""idmp-duration", :86400"#));
+        }
+        let refused = ours.ask(&format!("MIGRATE 127.0.0.1 {} s 0 60000", old.port));
+        assert!(refused.contains("payload version"), "{refused}");
+    }
+    for client in [&mut ours, &mut theirs] {
+        assert!(!client.ask("XINFO CONSUMERS copy g").contains(r#""name", """#));
+        let claimed = client.ask("XREADGROUP GROUP g d COUNT 1 CLAIM 3600000 STREAMS copy >");
+        assert!(claimed.contains(&ids[2]), "the first to be released is {last}: {claimed}");
+    }
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn stream_values_that_servers_pack_differently_are_migrated_to_each() {
+    let node = Solo::start(&[]);
+    let mut ours = node.client();
+    for flavor in Flavor::ALL {
+        let server = Stock::start(flavor, &[]);
+        let mut theirs = server.client();
+        for (id, len) in [(1, 16_378), (2, 1), (3, 2_097_146)] {
+            ours.ask(&format!("XADD s {id} f {} g v", "x".repeat(len)));
+        }
+        let reads = ["XRANGE s - +", "XREVRANGE s + -"];
+        let (expected, payload) = (reads.map(|read| ours.ask(read)), ours.call(&[b"DUMP", b"s"]));
+        let restored = theirs.call(&[b"RESTORE", b"s", b"0", payload.bytes().unwrap()]);
+        assert_eq!(!matches!(restored, Frame::Error(_)), flavor == Flavor::Redis8, "{flavor:?}");
+        assert!(flavor != Flavor::Redis8 || reads.map(|read| theirs.ask(read)) == expected);
+        ours.check(&[("MSET before 1 after 2", "+OK")]);
+        ours.say(&format!("MIGRATE 127.0.0.1 {}  0 60000 REPLACE KEYS before s after", server.port));
+        assert_eq!(ours.receive(), Frame::Status("OK".to_owned()));
+        ours.check(&[("EXISTS before s after", ":0")]);
+        assert!(reads.map(|read| theirs.ask(read)) == expected, "{flavor:?}");
+        theirs.check(&[("DBSIZE", ":3")]);
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, ScoreStart};
 use adapter_api::usage::Charge;
+use bytes::Bytes;
 
 use super::rdb::value::Item;
 use super::rdb::writer::{put_length, put_score, put_string, put_time};
@@ -23,12 +24,12 @@ const BAD_FREQUENCY: Stop = Stop::text("ERR Invalid FREQ value, must be >= 0 and
 pub(super) fn dump(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let key = call.key();
     match keyspace.meta(key)? {
-        Some(meta) => Ok(Reply::Bulk(rdb::seal(encode(keyspace, key, &meta)?))),
+        Some(meta) => Ok(Reply::Bulk(payload(keyspace, key, &meta)?)),
         None => Ok(Reply::Null),
     }
 }
 
-fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> {
+fn payload(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Bytes> {
     let mut body = Vec::new();
     match meta.kind {
         Kind::String => {
@@ -67,12 +68,12 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
             )?;
         }
         Kind::Hash => body = encode_hash(keyspace, key)?,
-        Kind::Stream => rdb::stream::put(&mut body, keyspace, key)?,
+        Kind::Stream => return rdb::stream_dump::payload(keyspace, key),
         Kind::VectorSet => rdb::vector_set::put(&mut body, keyspace, key)?,
         Kind::RedisBloom | Kind::ValkeyBloom => body = rdb::bloom::body(keyspace, key)?,
         Kind::Json => rdb::json::put(&mut body, &json::text(keyspace, key)?),
     }
-    Ok(body)
+    Ok(rdb::seal(body))
 }
 
 /// Encodes a plain hash first, and starts over with the field-TTL format if any field has an expiry time.

@@ -1,6 +1,8 @@
-//! The RDB payloads that `RESTORE` accepted at earlier cluster versions.
+//! The RDB payloads that `DUMP` wrote and `RESTORE` accepted at earlier cluster versions.
 
-use adapter_api::version::{FIRST, WITH_BLOOM_FILTERS, WITH_DIALECTS, WITH_RDB_12, WITH_RDB_15};
+use adapter_api::version::{
+    FIRST, WITH_BLOOM_FILTERS, WITH_DIALECTS, WITH_RDB_12, WITH_RDB_15, WITH_WHOLE_STREAM_DUMPS,
+};
 
 use crate::command::generic::rdb::{Dialect, stream, types};
 
@@ -32,4 +34,9 @@ pub(in crate::command) fn predates_rdb_15(version: u16) -> bool {
 /// Bloom filters are rejected.
 pub(in crate::command) fn lacks_bloom_filters(version: u16) -> bool {
     version < WITH_BLOOM_FILTERS
+}
+
+/// `DUMP` writes every stream as Redis 7.0 does.
+pub(in crate::command) fn dumps_streams_for_redis_7(version: u16) -> bool {
+    version < WITH_WHOLE_STREAM_DUMPS
 }

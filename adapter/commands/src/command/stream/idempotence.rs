@@ -125,6 +125,25 @@ impl Tracker {
         keyspace.stream_put(key, TRACKER, &[&numbers[..], &self.swept].concat())
     }
 
+    /// The pid, the iid and the entry of each stored message. Those of one producer are adjacent, oldest first.
+    pub(in crate::command) fn messages(
+        keyspace: &dyn Keyspace,
+        key: &[u8],
+    ) -> Outcome<Vec<(Bytes, Bytes, Id)>> {
+        let mut queued = Vec::new();
+        keyspace.stream_visit(key, QUEUES, END, Direction::Forward, &mut |name, iid| {
+            let pid = name.get(QUEUES.len() + size_of::<u32>()..name.len().saturating_sub(size_of::<u64>()));
+            queued.push((pid.map(Bytes::copy_from_slice), Bytes::copy_from_slice(iid)));
+            Flow::Continue(())
+        })?;
+        let with_entry = |(pid, iid): (Option<Bytes>, Bytes)| {
+            let pid = pid.ok_or_else(corrupt)?;
+            let id = Message { pid: &pid, iid: &iid }.stored(keyspace, key)?.ok_or_else(corrupt)?;
+            Ok((pid, iid, id))
+        };
+        queued.into_iter().map(with_entry).collect()
+    }
+
     /// Its fields in `XINFO STREAM`.
     pub(super) fn info(&self) -> [(&'static str, u64); 6] {
         [

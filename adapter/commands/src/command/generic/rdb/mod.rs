@@ -26,6 +26,7 @@ pub mod redis_6;
 pub mod stream;
 pub mod stream_commands;
 pub mod stream_decoder;
+pub mod stream_dump;
 pub mod stream_encoder;
 pub mod template;
 pub mod value;
@@ -45,6 +46,10 @@ use adapter_api::error::{Outcome, Stop};
 const WRITTEN_VERSION: u16 = 10;
 /// The RDB version of Redis 7.4: the newest that was read before cluster version 5, and that of field deadlines.
 const NEWEST_VERSION: u16 = 12;
+/// The RDB version of Redis 8.6.
+const REDIS_8_6: u16 = 13;
+/// The RDB version of Redis 8.8.
+const REDIS_8_8: u16 = 14;
 /// Bytes of the footer.
 const FOOTER: usize = 2 + 8;
 
@@ -114,10 +119,12 @@ fn integer(value: i64) -> Element<'static> {
     Cow::Owned(itoa::Buffer::new().format(value).as_bytes().to_vec())
 }
 
-/// Adds the footer.
+/// Adds the footer, with the oldest version that has the type.
 pub(super) fn seal(body: Vec<u8>) -> Bytes {
     let version = match body.first() {
         Some(&types::HASH_TIMED) => NEWEST_VERSION,
+        Some(&types::STREAM_4) => REDIS_8_6,
+        Some(&types::STREAM_5) => REDIS_8_8,
         _ => WRITTEN_VERSION,
     };
     seal_as(body, version)

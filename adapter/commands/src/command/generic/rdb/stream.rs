@@ -1,4 +1,4 @@
-//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8). Type 19 is written.
+//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8).
 //!
 //! ```text
 //! stream   := count | (id, listpack)* | length | last id | [first id | greatest deleted id | entries added] | groups |
@@ -15,19 +15,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use adapter_api::error::Outcome;
-use adapter_api::keyspace::Keyspace;
 use bytes::Bytes;
 
-use super::listpack::Listpack;
+use super::listpack::{Listpack, has_two_back_lengths};
 use super::reader::{Reader, Source};
 use super::stream_decoder::{Part, StreamDecoder};
-use super::writer::{put_length, put_string};
+use super::writer::put_length;
 use super::{BAD_FORMAT, Dialect, types};
-use crate::command::stream::entries::{self, Entry, Range};
+use crate::command::stream::entries::Entry;
 use crate::command::stream::load::{LoadedConsumer, LoadedGroup, LoadedProducers};
-use crate::command::stream::records::{Group, unpack_fields};
-use crate::command::stream::{Head, Id, group};
-use crate::command::wall_clock::DeliveryTimes;
+use crate::command::stream::records::unpack_fields;
+use crate::command::stream::{Head, Id};
 
 /// Entry flag: the entry is deleted.
 pub(super) const DELETED: i64 = 1;
@@ -147,73 +145,16 @@ impl Groups {
     }
 }
 
-/// Writes the type byte and the stream.
-pub(in super::super) fn put(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<()> {
-    let head = Head::find(keyspace, key)?.unwrap_or_default();
-    let (mut nodes, mut packed, mut next) = (0, Vec::new(), Some(Id::MIN));
-    while let Some(from) = next {
-        let (count, bytes) = NODE;
-        let page = entries::read(keyspace, key, &head, Range { from, count, bytes, ..Range::ALL })?;
-        let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else { break };
-        nodes += 1;
-        put_string(&mut packed, &first.to_bytes());
-        put_string(&mut packed, &pack_node(&page, Listpack::default())?);
-        next = last.next();
-    }
-    body.push(types::STREAM_2);
-    put_length(body, nodes);
-    body.append(&mut packed);
-    put_length(body, head.len);
-    for id in [head.last, head.first, head.max_deleted] {
-        put_id(body, id);
-    }
-    put_length(body, head.added);
-    let groups = group::groups(keyspace, key)?;
-    put_length(body, groups.len() as u64);
-    for (name, group) in &groups {
-        put_string(body, name);
-        put_id(body, group.last);
-        put_length(body, group.read.unwrap_or(u64::MAX));
-        put_group(body, keyspace, key, group)?;
-    }
-    Ok(())
-}
-
 pub(super) fn put_id(body: &mut Vec<u8>, id: Id) {
     put_length(body, id.ms);
     put_length(body, id.seq);
 }
 
-fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<()> {
-    let times = DeliveryTimes::of(keyspace)?;
-    let pending = group::page(keyspace, key, group, Id::MIN, u64::MAX)?;
-    put_length(body, pending.len() as u64);
-    for (id, pending) in &pending {
-        body.extend_from_slice(&id.to_bytes());
-        body.extend_from_slice(&times.to_unix(pending.delivered).to_le_bytes());
-        put_length(body, pending.count);
-    }
-    let mut consumers = Vec::new();
-    for (name, consumer) in group::consumers(keyspace, key, group)? {
-        let ids = group::ids_of(keyspace, key, group, consumer.number, Id::MIN, u64::MAX)?;
-        consumers.push((name, times.to_unix(consumer.seen), ids));
-    }
-    // This format needs an owner for every entry. Released ones go to the consumer with the empty name, which sorts first.
-    let released: Vec<Id> =
-        pending.iter().filter(|(_, pending)| pending.owner().is_none()).map(|(id, _)| *id).collect();
-    match consumers.first_mut() {
-        Some((name, _, ids)) if name.is_empty() => ids.extend(released),
-        _ if released.is_empty() => {}
-        _ => consumers.insert(0, (Bytes::new(), 0, released)),
-    }
-    put_length(body, consumers.len() as u64);
-    for (name, seen, ids) in consumers {
-        put_string(body, &name);
-        body.extend_from_slice(&seen.to_le_bytes());
-        put_length(body, ids.len() as u64);
-        ids.into_iter().for_each(|id| body.extend_from_slice(&id.to_bytes()));
-    }
-    Ok(())
+/// Whether old and new servers pack a field or a value of this stored entry differently.
+pub(super) fn has_specific_size(stored: &Bytes) -> Outcome<bool> {
+    // A long string has 5 bytes before it in a listpack.
+    let is_specific = |field: &Bytes| has_two_back_lengths(5 + field.len());
+    Ok(stored.len() > NODE.1 && unpack_fields(stored)?.iter().any(is_specific))
 }
 
 /// Encodes the entries of one node as a listpack.
@@ -247,6 +188,7 @@ pub(super) fn pack_node(page: &[Entry], mut packed: Listpack) -> Outcome<Vec<u8>
 
 #[cfg(test)]
 mod tests {
+    use super::super::writer::put_string;
     use super::*;
 
     /// Whether a payload is accepted in which `count` entries share a field name of `name_len` bytes.

@@ -9,13 +9,13 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, STREAM_END};
 use bytes::Bytes;
 
-use super::listpack::{Listpack, has_two_back_lengths};
-use super::stream::{NODE, pack_node, put_id};
+use super::listpack::Listpack;
+use super::stream::{NODE, has_specific_size, pack_node, put_id};
 use super::writer::{put_length, put_string, put_time};
 use super::{seal, types};
 use crate::command::stream::entries::Entry;
 use crate::command::stream::names::Record;
-use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, corrupt, unpack_fields};
+use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, corrupt};
 use crate::command::stream::{Head, Id};
 
 /// Encodes everything after the number of nodes.
@@ -107,9 +107,7 @@ impl StreamEncoder {
     }
 
     fn add_entry(&mut self, out: &mut Vec<u8>, id: Id, stored: Bytes) -> Outcome<()> {
-        // A long string has 5 bytes before it in a listpack.
-        let is_specific = |field: &Bytes| has_two_back_lengths(5 + field.len());
-        self.is_version_specific |= stored.len() > NODE.1 && unpack_fields(&stored)?.iter().any(is_specific);
+        self.is_version_specific |= has_specific_size(&stored)?;
         self.head.len += 1;
         self.node.1 += stored.len();
         self.node.0.push((id, stored));
