@@ -80,6 +80,8 @@ impl Content {
 pub struct Pager {
     /// The bytes or elements to ask for, at least 1. It must not change between a request and its reply.
     pub page_size: u64,
+    /// Whether the server is a Kvrocks, where the cursor of a collection may be the name of the page's last element.
+    pub is_kvrocks: bool,
     content: Content,
     key: Bytes,
     cursor: Bytes,
@@ -94,7 +96,16 @@ impl Pager {
     /// Starts at the beginning of a key.
     pub fn new(content: Content, key: Bytes, page_size: u64) -> Self {
         let ties = (f64::NEG_INFINITY, 0);
-        Self { page_size, content, key, cursor: "0".into(), offset: 0, ties, is_done: false }
+        Self {
+            page_size,
+            is_kvrocks: false,
+            content,
+            key,
+            cursor: "0".into(),
+            offset: 0,
+            ties,
+            is_done: false,
+        }
     }
 
     /// Starts a scan of all keys, or of those of one type.
@@ -168,6 +179,11 @@ impl Pager {
         self.offset += len as u64;
         self.is_done = cursor.map_or(len as u64 != self.page_size, |cursor| cursor == "0");
         self.cursor = cursor.cloned().unwrap_or_default();
+        if self.is_kvrocks && self.content.is_scanned() && !matches!(self.content, Content::Keys(_)) {
+            // A full page may end at the name `0`. Kvrocks strips one underscore from every cursor.
+            self.is_done &= len as u64 != self.page_size;
+            self.cursor = [b"_", &self.cursor[..]].concat().into();
+        }
         Some(page)
     }
 }
@@ -201,6 +217,17 @@ mod tests {
             [None, None, None]
         );
         assert_eq!(after(&mut pager, &page(b"0", "f v")), None);
+    }
+
+    #[test]
+    fn the_cursor_of_a_kvrocks_may_be_any_name() {
+        let page = |cursor: &'static str, items| {
+            BytesFrame::Array(vec![BytesFrame::BulkString(cursor.into()), array(items)])
+        };
+        let mut pager = Pager { is_kvrocks: true, ..Pager::new(Content::Set, "k".into(), 2) };
+        let requests =
+            [page("0", "- 0"), page("_a", "A _a"), page("0", "b")].map(|page| after(&mut pager, &page));
+        assert_eq!(requests, [Some("SSCAN k _0 COUNT 2".into()), Some("SSCAN k __a COUNT 2".into()), None]);
     }
 
     #[test]

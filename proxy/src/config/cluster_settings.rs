@@ -17,8 +17,13 @@ use crate::cluster::shared_state::PolledSet;
 use crate::config::reload::Reloader;
 use crate::resp::errors::RespError;
 
-const OPTIONS: [&str; 4] =
-    ["limits.eviction_policy", "limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];
+const OPTIONS: [&str; 5] = [
+    "limits.eviction_policy",
+    "limits.max_bulk_bytes",
+    "limits.max_data_bytes",
+    "listen.keyspace_events",
+    "listen.redis_mode",
+];
 /// A sorted set of `option=value`.
 const KEY: &[u8] = b"settings";
 /// The value that removes a cluster-wide setting.

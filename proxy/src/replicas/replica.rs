@@ -212,7 +212,7 @@ impl Replica {
         let is_online = state.snapshot.is_some() && state.acknowledged.is_some() && state.gap.is_none();
         let offset = state.acknowledged.unwrap_or(0);
         format!(
-            "id={},ip={},port={},format={},state={},offset={offset},pending_bytes={},lag={},unconfirmed_field_ttls={}",
+            "id={},ip={},port={},format={},state={},offset={offset},pending_bytes={},lag={},replid={},sent_offset={},queued_bytes={},unconfirmed_field_ttls={}",
             self.client.id,
             self.client.address.ip(),
             self.port,
@@ -220,6 +220,9 @@ impl Replica {
             if is_online && self.client.directive() != Directive::Close { "online" } else { "sync" },
             state.data_offset.saturating_sub(offset) + state.queued_bytes as u64,
             state.last_acknowledgement.elapsed().as_secs(),
+            state.id,
+            state.data_offset,
+            state.queued_bytes,
             state.unconfirmed_field_ttls,
         )
     }

@@ -1,6 +1,4 @@
 //! Copies keys with the ordinary commands of their types, for a source without `DUMP`.
-//!
-//! The writes of one round may be repeated after a failover, so they are idempotent as a whole.
 
 use adapter::clock::unix_ms;
 use adapter_pager::Content;
@@ -8,6 +6,7 @@ use bytes::Bytes;
 
 use super::dialect::Dialect;
 use super::reader::{Piece, Reader};
+use super::scan::Write;
 use super::server::Server;
 use crate::cli::Failure;
 use crate::resp::client::{Call, Value};
@@ -16,24 +15,25 @@ use crate::resp::client::{Call, Value};
 pub(super) const TYPES: [&str; 8] =
     ["string", "bitmap", "list", "hash", "set", "zset", "stream", "ReJSON-RL"];
 
+/// The default `IDMP-DURATION` and `IDMP-MAXSIZE` of a stream.
+pub(super) const IDEMPOTENCE_LIMITS: (i64, i64) = (100, 100);
 const XRESTORE: &str = "RAFT.XRESTORE";
 
 /// Returns how many of the keys still existed.
 pub(super) fn copy(
     source: &mut Server,
-    target: &mut Server,
     keys: &[Bytes],
     dialect: Dialect,
+    write: &mut Write<'_>,
 ) -> Result<usize, Failure> {
-    let (mut reader, mut copied) = (Reader::new(keys, dialect), 0);
+    let (mut reader, mut copied) = (Reader::new(keys, dialect, source.kvrocks.as_ref()), 0);
     while !reader.is_done() {
         let mut writes = Vec::new();
         reader.round(source, &mut |index, piece| {
             copied += usize::from(matches!(piece, Piece::End(-1..)));
             writes.extend(commands(&keys[index], piece));
         })?;
-        let is_repeat = |error: &str| error.starts_with("BUSYGROUP") || error.contains("equal or smaller");
-        target.checked(&writes, is_repeat)?;
+        writes.into_iter().try_for_each(&mut *write)?;
     }
     Ok(copied)
 }
@@ -59,11 +59,7 @@ fn commands(key: &Bytes, piece: Piece<'_>) -> Vec<Call> {
         Piece::End(deadline @ 0..) => vec![call("PEXPIREAT", &[text(deadline)])],
         Piece::Bytes(0, bytes) => vec![call("SET", &[bytes])],
         Piece::Bytes(from, bytes) => vec![call("SETRANGE", &[text(from), bytes])],
-        Piece::Page(Content::List, _, []) => Vec::new(),
-        Piece::Page(Content::List, 0, elements) => vec![call("DEL", &[]), call("RPUSH", elements)],
-        Piece::Page(Content::List, from, elements) => {
-            vec![call("LTRIM", &[text(0), text(from - 1)]), call("RPUSH", elements)]
-        }
+        Piece::Page(Content::List, _, elements) => vec![call("RPUSH", elements)],
         Piece::Page(Content::Set, _, members) => vec![call("SADD", members)],
         Piece::Page(Content::SortedSet, _, pairs) => {
             vec![call("ZADD", &pairs.iter().rev().cloned().collect::<Vec<_>>())]
@@ -89,7 +85,11 @@ fn commands(key: &Bytes, piece: Piece<'_>) -> Vec<Call> {
                 counters.extend([text("MAXDELETEDID"), id.clone()]);
             }
             let create = (len == 0).then(|| call("XADD", &["MAXLEN", "0", "0-1", "", ""].map(text)));
-            create.into_iter().chain([counters]).collect()
+            let limits = info.field("idmp-duration").integer().zip(info.field("idmp-maxsize").integer());
+            let configure = limits.filter(|limits| *limits != IDEMPOTENCE_LIMITS).map(|(duration, size)| {
+                call("XCFGSET", &[text("IDMP-DURATION"), text(duration), text("IDMP-MAXSIZE"), text(size)])
+            });
+            create.into_iter().chain([counters]).chain(configure).collect()
         }
         Piece::Group(group) => {
             let [name, last] = ["name", "last-delivered-id"].map(|name| group.field(name).bytes());

@@ -5,14 +5,19 @@ use std::fmt::Display;
 
 use clap::ArgMatches;
 
+use super::dialect::Method;
 use super::fence::Fence;
 use super::server::{Info, Server};
-use super::{Migration, dialect, replication, sources};
+use super::{Migration, dialect, kvrocks, replication, sources};
 use crate::cli::Failure;
+use crate::cli::import::Import;
 use crate::resp::client::Value;
 
 /// Modules that are built in, or whose type exists here.
 const HARMLESS_MODULES: [&str; 4] = ["ReJSON", "json", "lua", "vectorset"];
+/// The option that decides whether clients see a cluster.
+pub(super) const MODE: &str = "listen.redis_mode";
+const SHOWN_KEYS: usize = 10;
 const MIB: u64 = 1 << 20;
 /// The backlog has to cover the writes during a leader change, and all that the old leader had not applied.
 const ADVISED_BACKLOG: u64 = 64 * MIB;
@@ -24,12 +29,13 @@ const ADVISED_SKEW_MS: i64 = 1000;
 pub(super) struct Plan {
     /// About how many keys are copied.
     pub(super) keys: u64,
-    pub(super) uses_psync: bool,
+    /// The target shows clients a cluster, and the source does not.
+    pub(super) hides_cluster: bool,
     /// The target follows these sources already.
     pub(super) is_resumed: bool,
     /// The target has keys or functions of its own.
     pub(super) erases: bool,
-    /// Whether the sources permit `CLIENT PAUSE`.
+    /// Whether the sources' writes can be paused.
     pub(super) can_pause: bool,
     pub(super) fence: Fence,
 }
@@ -70,27 +76,25 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
         report.fail("slots", failure);
     }
     let is_resumed = replication::follows(&target, &migration.sources);
+    migration.dialect.method = method(&mut report, migration, args)?;
+    let uses_psync = migration.dialect.method == Method::Psync;
     let erases = !is_resumed && target_is_used(&mut report, migration, &target, args.get_flag("replace"))?;
-    mode(&report, migration.sources.is_cluster(), &target);
+    let is_cluster = migration.sources.is_cluster() || infos[0].text("redis_mode") == "cluster";
+    let hides_cluster = mode(&mut report, &mut migration.target, is_cluster, &target)?;
     memory(&report, &mut migration.target, &infos)?;
     extras(&mut report, migration)?;
-    let uses_psync = method(&mut report, migration, args)?;
-    migration.selected.is_by_type = !uses_psync && !migration.dialect.has_dump;
-    let counts = if migration.selected.is_by_type {
-        count_keys(&mut report, migration)?
-    } else {
-        sources::counts(&infos, "keys")
-    };
+    let counts =
+        if !is_resumed { count_keys(&mut report, migration)? } else { sources::counts(&infos, "keys") };
     let keys = counts.values().sum();
     databases(&mut report, migration, counts)?;
-    if uses_psync {
+    if uses_psync && !migration.sources.is_proxy {
         migration.sources.servers.iter_mut().try_for_each(|source| buffers(&report, source))?;
-    } else if is_resumed {
+    } else if !uses_psync && is_resumed {
         report.fail("target", "it follows the source; send it REPLICAOF NO ONE to copy with SCAN instead");
     }
     let (can_pause, fence) = Fence::probe(&mut migration.sources)?;
     if uses_psync && !can_pause && fence == Fence::None && !args.get_flag("writers-stopped") {
-        let text = "the source permits neither CLIENT PAUSE nor CONFIG SET; stop its writers, then pass --writers-stopped";
+        let text = "the source permits no command that stops its writes; stop its writers, then pass --writers-stopped";
         if args.get_flag("no-cutover") {
             report.warn("cut-over", text)
         } else {
@@ -100,7 +104,7 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
         report.ok("cut-over", fence.plan());
     }
     report.result()?;
-    Ok(Plan { keys, uses_psync, is_resumed, erases, can_pause, fence })
+    Ok(Plan { keys, hides_cluster, is_resumed, erases, can_pause, fence })
 }
 
 fn versions(report: &mut Report, migration: &Migration, infos: &[Info], target: &Info) {
@@ -109,7 +113,7 @@ fn versions(report: &mut Report, migration: &Migration, infos: &[Info], target: 
         let is_target = |name: &str| !info.text(name).is_empty() && info.text(name) == target.text(name);
         if is_target("run_id") || is_target("raft_cluster_id") {
             report.fail("source", format!("{address} is the target itself"));
-        } else if info.text("role") != "master" {
+        } else if migration.sources.is_replica(info) {
             report.fail(
                 "source",
                 format!("{address} is a replica; name its primary, whose writes can be paused"),
@@ -138,12 +142,24 @@ fn target_is_used(
         report.fail("target", "it follows other servers; send it REPLICAOF NO ONE first");
         return Ok(true);
     }
-    // A read of data, unlike INFO, waits until the node is up to date.
-    let libraries = migration.target.libraries()?.map_or(0, |libraries| libraries.len());
-    migration.target.call(&["DBSIZE"])?;
-    let keys: u64 = migration.target.info(&["keyspace"])?.counts("keys").values().sum();
-    let (is_used, holds) =
-        (keys > 0 || libraries > 0, format!("it holds {keys} keys and {libraries} function libraries"));
+    let cluster = &migration.target.client.endpoints;
+    let (is_used, holds) = if migration.dialect.method != Method::Psync {
+        if let Err(failure) = Import::check(cluster, true) {
+            report.fail("target", failure);
+            return Ok(true);
+        }
+        // Unlike a read, this answers after an interrupted copy, and sees the data from before that.
+        (Import::check(cluster, false).is_err(), "it holds keys or function libraries".to_owned())
+    } else if info.number("loading") > 0 && info.text("raft_state") != "loading" {
+        report.fail("target", "it is loading; if an import was interrupted, send it RAFT.IMPORT DISCARD");
+        return Ok(true);
+    } else {
+        // A read of data, unlike INFO, waits until the node is up to date.
+        let libraries = migration.target.libraries()?.map_or(0, |libraries| libraries.len());
+        migration.target.call(&["DBSIZE"])?;
+        let keys: u64 = migration.target.info(&["keyspace"])?.counts("keys").values().sum();
+        (keys > 0 || libraries > 0, format!("it holds {keys} keys and {libraries} function libraries"))
+    };
     match (is_used, replace) {
         (false, _) => report.ok("target", "it is empty"),
         (true, true) => report.warn("target", format!("{holds}, which will be deleted")),
@@ -152,29 +168,54 @@ fn target_is_used(
     Ok(is_used)
 }
 
-/// Some clients add hash tags to their key names in cluster mode, and would no longer find their data.
-fn mode(report: &Report, is_cluster: bool, target: &Info) {
-    let text = match (is_cluster, target.text("redis_mode") == "cluster") {
+/// Whether the target must hide its cluster mode. Some clients add hash tags to their key names in that mode, and would
+/// no longer find their data.
+fn mode(report: &mut Report, target: &mut Server, is_cluster: bool, info: &Info) -> Result<bool, Failure> {
+    match (is_cluster, info.text("redis_mode") == "cluster") {
         (false, true) => {
-            "clients will see cluster mode, in which some change their key names; set listen.redis_mode = \"standalone\" on every node"
+            // A user who may set the option gets an error about the value.
+            match target.try_call(&["CONFIG", "SET", MODE, "probe"])? {
+                Value::Error(error) if error.starts_with("NOPERM") => {
+                    report.fail(
+                        "mode",
+                        format!("the user may not set {MODE}; set it to \"standalone\" on every node"),
+                    );
+                }
+                _ => report.ok(
+                    "mode",
+                    format!("standalone, as on the source; the move sets {MODE} for the cluster"),
+                ),
+            }
+            return Ok(true);
         }
-        (true, false) => {
-            "clients will no longer see cluster mode, which needs a cluster with listen.redis_mode = \"auto\""
-        }
-        _ => return report.ok("mode", format!("{} on both sides", target.text("redis_mode"))),
-    };
-    report.warn("mode", text);
+        (true, false) => report.warn(
+            "mode",
+            format!("clients will no longer see cluster mode, which needs a cluster with {MODE} = \"auto\""),
+        ),
+        _ => report.ok("mode", format!("{} on both sides", info.text("redis_mode"))),
+    }
+    Ok(false)
 }
 
-/// Counts the selected keys by a scan, which also finds those that cannot be copied by type.
+/// Counts the selected keys by a scan, which also finds those that cannot be copied.
 fn count_keys(report: &mut Report, migration: &mut Migration) -> Result<BTreeMap<u64, u64>, Failure> {
-    let mut counts = BTreeMap::new();
+    let (mut counts, mut refused) = (BTreeMap::new(), 0);
     for place in migration.places()? {
-        let scanned = migration.scan(place, |_, _, keys| {
-            *counts.entry(place.database).or_default() += keys.len() as u64;
+        let scanned = migration.scan(place, true, |_, page| {
+            if !page.keys.is_empty() {
+                *counts.entry(place.database).or_default() += page.keys.len() as u64;
+            }
+            page.refusals
+                .iter()
+                .take(SHOWN_KEYS.saturating_sub(refused))
+                .for_each(|text| report.fail("keys", text));
+            refused += page.refusals.len();
             Ok(())
         });
         scanned.unwrap_or_else(|failure| report.fail("keys", failure));
+    }
+    if refused > SHOWN_KEYS {
+        report.fail("keys", format!("{} more cannot be copied", refused - SHOWN_KEYS));
     }
     Ok(counts)
 }
@@ -231,14 +272,24 @@ fn memory(report: &Report, target: &mut Server, infos: &[Info]) -> Result<(), Fa
     Ok(())
 }
 
-/// Modules, users, functions and clocks.
+/// Namespaces, modules, users, functions and clocks.
 fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure> {
     let servers = &mut migration.sources.servers;
+    for source in servers.iter_mut().filter(|source| source.kvrocks.is_some()) {
+        for what in kvrocks::uncopied(source)? {
+            match migration.selected.selection.skips_unsupported {
+                true => println!("Skipped: {what}"),
+                false => report.fail("source", format!("it has {what}; --skip-unsupported leaves it out")),
+            }
+        }
+    }
     let listed = servers[0].try_call(&["MODULE", "LIST"])?;
     let names = listed.items().iter().map(|module| module.field("name").text());
     // Redis's module `bf` has four more types.
     let names = names.map(|name| if name == "bf" { "bf, except for Bloom filters".to_owned() } else { name });
-    let foreign: Vec<String> = names.filter(|name| !HARMLESS_MODULES.contains(&name.as_str())).collect();
+    let foreign: Vec<String> = names
+        .filter(|name| !migration.dialect.is_proxy && !HARMLESS_MODULES.contains(&name.as_str()))
+        .collect();
     match (&listed, foreign.join(", ")) {
         (Value::Error(_), _) => report.warn("modules", "the source does not list them"),
         (_, names) if names.is_empty() => report.ok("modules", "no unsupported module is loaded"),
@@ -277,12 +328,12 @@ fn clock_ms(server: &mut Server) -> Result<Option<i64>, Failure> {
         .map(|(seconds, micros)| seconds.saturating_mul(1000).saturating_add(micros / 1000)))
 }
 
-/// Whether `PSYNC` is used.
-fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> Result<bool, Failure> {
+fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> Result<Method, Failure> {
     let asked = args.get_one::<String>("method").map_or("auto", String::as_str);
     let mut refusal = match asked {
         "scan" => Some("as requested".to_owned()),
-        _ => (!migration.dialect.is_recent).then(|| "PSYNC needs Redis 7 or Valkey".to_owned()),
+        _ => (migration.dialect.method != Method::Psync)
+            .then(|| "PSYNC needs Redis 7, Valkey or this release of raft-proxy".to_owned()),
     };
     let may_follow = refusal.is_none();
     for source in migration.sources.servers.iter_mut().filter(|_| may_follow) {
@@ -306,7 +357,7 @@ fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> 
             }
         }
     }
-    Ok(refusal.is_none())
+    Ok(refusal.map_or(Method::Psync, |_| Method::scan(migration.dialect.has_dump)))
 }
 
 fn buffers(report: &Report, source: &mut Server) -> Result<(), Failure> {

@@ -47,16 +47,21 @@ pub(super) struct Unsettled {
     pub(super) busy: Vec<Suspect>,
     /// These were copied again, which may have raced with a write.
     pub(super) copied: Vec<Suspect>,
+    /// A stream has state that the source does not replicate.
+    pub(super) has_unreplicated: bool,
 }
 
 /// Compares the functions and all keys of the sources.
 pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unsettled, Failure> {
     let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
+    let mut has_unreplicated = false;
     migration.walk(|migration, place, keys| {
         compared += keys.len();
         let mut batch: Vec<Suspect> = keys.into_iter().map(|key| Suspect::new(place, key)).collect();
         read_sources(migration, &mut batch)?;
         batch.iter_mut().for_each(|suspect| suspect.has_changed = false);
+        has_unreplicated |=
+            migration.dialect.is_proxy && batch.iter().any(|it| !it.print.unreplicated.is_empty());
         suspects.extend(unmatched(migration, batch)?);
         if reported.elapsed() >= REPORT {
             println!("Comparing: {compared} keys so far");
@@ -64,13 +69,14 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unset
         }
         Ok(())
     })?;
-    let mut unsettled =
-        Unsettled { busy: settle(migration, &mut suspects, is_following)?, copied: Vec::new() };
+    let mut unsettled = Unsettled {
+        busy: settle(migration, &mut suspects, is_following)?,
+        copied: Vec::new(),
+        has_unreplicated,
+    };
     if is_following {
         copy_again(migration, &suspects)?;
         unsettled.copied = settle(migration, &mut suspects, true)?;
-    } else {
-        suspects.append(&mut unsettled.busy);
     }
     fail_on(&suspects)?;
     // While the target follows, libraries may change too, so the cut-over compares them.
@@ -91,7 +97,7 @@ fn settle(
     let mut busy = Vec::new();
     for round in 0..=ROUNDS {
         read_sources(migration, suspects)?;
-        if round >= BUSY_ROUNDS {
+        if is_following && round >= BUSY_ROUNDS {
             busy.extend(suspects.extract_if(.., |suspect| suspect.has_changed));
         }
         if suspects.is_empty() || round == ROUNDS {
@@ -248,6 +254,23 @@ mod tests {
                 commands.try_iter().any(|command| command == "RAFT.FOLLOW REPLACE 0 k 9 OK"),
                 lag > ROUNDS
             );
+        }
+    }
+
+    #[test]
+    fn a_copy_by_type_differs_if_the_source_counts_more_than_its_scan_returns() {
+        let set = |count: usize| {
+            move |command: &str| match command.split(' ').next()? {
+                "TYPE" => Some("+set\r\n".to_owned()),
+                "SSCAN" => Some("*2\r\n+0\r\n*1\r\n+a\r\n".to_owned()),
+                "SCARD" => Some(format!(":{count}\r\n")),
+                _ => None,
+            }
+        };
+        for count in [1, 2] {
+            let mut migration = migration(set(count), set(1));
+            migration.dialect.method = crate::cli::migrate::dialect::Method::ByType;
+            assert_eq!(all(&mut migration, false).is_ok(), count == 1);
         }
     }
 

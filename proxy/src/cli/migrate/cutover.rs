@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use super::checks::Plan;
 use super::fence::Fence;
 use super::last_check::LastCheck;
+use super::server::Info;
 use super::{Migration, replication, sources};
 use crate::cli::Failure;
 
@@ -24,15 +25,16 @@ pub(super) fn run(
     for _ in 0..ATTEMPTS {
         replication::wait_until_close(migration, close_enough(max_pause))?;
         migration.sources.check_slots()?;
-        let began = Instant::now();
-        let verified = if plan.can_pause { verify(migration, check, began, max_pause) } else { Ok(Some(0)) };
+        let (before, began) = (migration.sources.infos(&["server"])?, Instant::now());
+        let verified =
+            if plan.can_pause { verify(migration, plan.fence, check, began, max_pause) } else { Ok(Some(0)) };
         let Ok(Some(compared)) = verified else {
-            unpause(migration)?;
+            plan.fence.unpause(&mut migration.sources)?;
             verified?;
             println!("The cut-over was too slow and is abandoned. The source takes writes again.");
             continue;
         };
-        take_over(migration, plan, check).inspect_err(|_| {
+        take_over(migration, plan, check, &before).inspect_err(|_| {
             eprintln!(
                 "The cut-over did not finish, and the source may be fenced. {}",
                 plan.fence.description()
@@ -42,9 +44,9 @@ pub(super) fn run(
             "Cut over: writes paused for {} ms. The cluster accepts writes.",
             began.elapsed().as_millis()
         );
-        if plan.can_pause && plan.fence != Fence::Pause {
+        if plan.can_pause && plan.fence == Fence::Refuse {
             // If this fails, the pause times out.
-            let _ = unpause(migration);
+            let _ = plan.fence.unpause(&mut migration.sources);
         }
         let busy = &check.unsettled.busy;
         if !busy.is_empty() {
@@ -60,18 +62,15 @@ pub(super) fn run(
 /// compared, or none if too little of the pause is left for the rest.
 fn verify(
     migration: &mut Migration,
+    fence: Fence,
     check: &mut LastCheck,
     began: Instant,
     max_pause: Duration,
 ) -> Result<Option<usize>, Failure> {
-    // The pause times out if this process dies.
-    let pause = max_pause.as_millis().to_string();
-    for source in &mut migration.sources.servers {
-        source.call(&["CLIENT", "PAUSE", &pause, "WRITE"])?;
-    }
+    fence.pause(&mut migration.sources, max_pause)?;
     let (half, latest) = (began + max_pause / 2, began + max_pause * 3 / 4);
-    let infos = migration.sources.infos(&["replication", "keyspace"])?;
-    let Some(target) = replication::drain(migration, &infos, half)? else { return Ok(None) };
+    let mut infos = migration.sources.positions()?;
+    let Some(target) = replication::drain(migration, &mut infos, half)? else { return Ok(None) };
     // Neither side removes expired keys now, and both count them.
     let (theirs, ours) = (migration.selected.mapped(sources::counts(&infos, "keys")), target.counts("keys"));
     let verified = match theirs == ours || migration.selected.omits_keys() {
@@ -84,7 +83,13 @@ fn verify(
     if Instant::now() >= latest { Ok(None) } else { verified }
 }
 
-fn take_over(migration: &mut Migration, plan: &Plan, check: &mut LastCheck) -> Result<(), Failure> {
+/// `before` is the `INFO server` of the sources before their pause.
+fn take_over(
+    migration: &mut Migration,
+    plan: &Plan,
+    check: &mut LastCheck,
+    before: &[Info],
+) -> Result<(), Failure> {
     plan.fence.raise(&mut migration.sources)?;
     // Nothing is lost even if the pause has ended early: no write follows the fence.
     replication::catch_up(migration)?;
@@ -92,8 +97,13 @@ fn take_over(migration: &mut Migration, plan: &Plan, check: &mut LastCheck) -> R
         check.run(migration, Instant::now(), None)?;
     }
     migration.sources.check_slots()?;
-    let infos = migration.sources.infos(&["replication", "keyspace"])?;
-    if infos.iter().any(|info| info.text("role") != "master") {
+    let infos = migration.sources.infos(&[])?;
+    // A restart removes the fence, unless that is in a log.
+    let has_restarted = before.iter().zip(&infos).any(|(old, new)| old.text("run_id") != new.text("run_id"));
+    if has_restarted && !matches!(plan.fence, Fence::ReadOnly { .. }) {
+        return Err(Failure::Failed("the source has restarted, and accepts writes again".to_owned()));
+    }
+    if infos.iter().any(|info| migration.sources.is_replica(info)) {
         return Err(Failure::Failed("the source has become a replica; name its new primary".to_owned()));
     }
     let expected =
@@ -109,18 +119,20 @@ fn take_over(migration: &mut Migration, plan: &Plan, check: &mut LastCheck) -> R
     Ok(())
 }
 
-fn unpause(migration: &mut Migration) -> Result<(), Failure> {
-    migration
-        .sources
-        .servers
-        .iter_mut()
-        .try_for_each(|source| source.try_call(&["CLIENT", "UNPAUSE"]).map(drop))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cli::migrate::mock::{info, migration};
+    use crate::resp::client::mock::TIMEOUT;
+
+    const PLAN: Plan = Plan {
+        keys: 1,
+        hides_cluster: false,
+        is_resumed: false,
+        erases: false,
+        can_pause: true,
+        fence: Fence::Refuse,
+    };
 
     /// Cuts over to a target that lags during each pause before number `fitting`. Returns whether that succeeds.
     fn cut_over(fitting: usize) -> bool {
@@ -134,21 +146,27 @@ mod tests {
             (command.starts_with("INFO") && is_paused && pauses < fitting)
                 .then(|| info("master_repl_offset:1"))
         };
-        let plan = Plan {
-            keys: 1,
-            uses_psync: true,
-            is_resumed: false,
-            erases: false,
-            can_pause: true,
-            fence: Fence::Refuse,
-        };
         let is_done =
-            run(&mut migration(source, |_| None), &plan, &mut LastCheck::default(), Duration::from_secs(4))
+            run(&mut migration(source, |_| None), &PLAN, &mut LastCheck::default(), Duration::from_secs(4))
                 .is_ok();
         let commands: Vec<String> = commands.try_iter().collect();
         assert_eq!(commands.iter().any(|command| command.starts_with("CONFIG SET")), is_done, "the fence");
         assert_eq!(commands.last().unwrap(), "CLIENT UNPAUSE");
         is_done
+    }
+
+    #[test]
+    fn a_source_that_restarts_after_its_fence_is_not_taken_over() {
+        let (mut run_id, (record, commands)) = (0, std::sync::mpsc::channel());
+        let source = move |command: &str| {
+            run_id += u8::from(command.starts_with("CONFIG SET min-replicas-to-write"));
+            command.starts_with("INFO").then(|| info(&format!("run_id:{run_id}")))
+        };
+        let target = move |command: &str| record.send(command.to_owned()).ok().and(None);
+        let error =
+            run(&mut migration(source, target), &PLAN, &mut LastCheck::default(), TIMEOUT).unwrap_err();
+        assert_eq!(error.to_string(), "the source has restarted, and accepts writes again");
+        assert!(commands.try_iter().all(|command| command != "REPLICAOF NO ONE"));
     }
 
     #[test]

@@ -7,10 +7,26 @@ use crate::resp::client::Value;
 const NO_PIKA: &str =
     "whose streams, HyperLogLogs and keys of several types cannot be copied whole; nothing was changed";
 
-#[derive(Clone, Copy, Debug, Default)]
+pub(super) const RAFT_PROXY: &str = "raft-proxy";
+/// From this newest cluster version on, a raft-proxy reports the offsets of its replication streams.
+const WITH_STREAM_OFFSETS: u64 = 8;
+
+/// How the data is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Method {
+    Psync,
+    /// `SCAN`, `DUMP` and `RESTORE`.
+    Dump,
+    /// `SCAN`, and the commands of each type.
+    ByType,
+}
+
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Dialect {
-    /// It replicates in the way of Redis 7.
-    pub(super) is_recent: bool,
+    /// The best that the source's version has, until the checks have found what it permits.
+    pub(super) method: Method,
+    /// It is a raft-proxy, whose replication stream lacks the idempotent producers and released entries of streams.
+    pub(super) is_proxy: bool,
     /// `INFO keyspace` is up to date.
     pub(super) counts_keys: bool,
     /// `DUMP` works for every type.
@@ -20,23 +36,42 @@ pub(super) struct Dialect {
     pub(super) has_field_ttls: bool,
 }
 
+impl Method {
+    pub(super) const fn scan(has_dump: bool) -> Self {
+        if has_dump { Self::Dump } else { Self::ByType }
+    }
+}
+
+/// A key that no server has.
+pub(super) fn missing_key() -> String {
+    format!("raft-proxy-probe-{:x}", rand::random::<u64>())
+}
+
 impl Dialect {
     pub(super) fn probe(source: &mut Server) -> Result<Self, Failure> {
-        let info = source.info(&["server"])?;
-        let is_redis = match product(&info).0 {
+        let info = source.info(&[])?;
+        let name = product(&info).0;
+        let is_redis = match name {
             "Pika" => return Err(Failure::Failed(format!("{} is a Pika, {NO_PIKA}", source.address()))),
-            name => matches!(name, "Redis" | "Valkey"),
+            name => name != "Kvrocks",
         };
         let major = info.text("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok());
-        let key = format!("raft-proxy-probe-{:x}", rand::random::<u64>());
+        let key = missing_key();
         // A node of a Redis Cluster redirects only a command that it permits.
         let mut has = |call: &[&str]| {
             source.try_call(call).map(|reply| !matches!(reply, Value::Error(error) if !error.starts_with("MOVED ") && !error.starts_with("ASK ")))
         };
+        let (is_proxy, has_dump) = (name == RAFT_PROXY, is_redis && has(&["DUMP", &key])?);
+        let replicates = if is_proxy {
+            info.number("raft_newest_version") >= WITH_STREAM_OFFSETS
+        } else {
+            is_redis && major >= Some(7)
+        };
         Ok(Self {
-            is_recent: is_redis && major >= Some(7),
+            method: if replicates { Method::Psync } else { Method::scan(has_dump) },
+            is_proxy,
             counts_keys: is_redis,
-            has_dump: is_redis && has(&["DUMP", &key])?,
+            has_dump,
             has_deadlines: has(&["PEXPIRETIME", &key])?,
             // A user who may not read them must get an error, rather than fields that never expire.
             has_field_ttls: matches!(source.try_call(&["HPEXPIRETIME"])?, Value::Error(error) if error.contains("wrong number")),
@@ -72,9 +107,11 @@ impl Dialect {
 
 /// The name and the version of a server. The others also claim a version of Redis.
 pub(super) fn product(info: &Info) -> (&'static str, &str) {
-    let version = |name: &str| info.text(&format!("{}_version", name.to_lowercase()));
-    let name =
-        ["Kvrocks", "Pika", "Valkey"].into_iter().find(|name| !version(name).is_empty()).unwrap_or("Redis");
+    let version = |name: &str| info.text(&format!("{}_version", name.to_lowercase().replace('-', "_")));
+    let name = ["Kvrocks", "Pika", "Valkey", RAFT_PROXY]
+        .into_iter()
+        .find(|name| !version(name).is_empty())
+        .unwrap_or("Redis");
     (name, version(name))
 }
 

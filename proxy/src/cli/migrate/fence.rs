@@ -1,5 +1,8 @@
 //! Blocks writes to a source after the cut-over, since they would never reach the cluster.
 
+use std::time::Duration;
+
+use super::dialect::missing_key;
 use super::sources::Sources;
 use crate::cli::Failure;
 use crate::resp::client::Value;
@@ -18,14 +21,33 @@ pub(super) enum Fence {
     Refuse,
     /// Writes hang.
     Pause,
+    /// A raft-proxy refuses writes through its log. This also serves as its pause: `CLIENT PAUSE` holds neither expiry nor
+    /// commands that have started.
+    ReadOnly {
+        was_closed: bool,
+    },
     None,
 }
 
+fn read_only(is_on: bool) -> [&'static str; 3] {
+    ["RAFT.CLUSTER", "READONLY", if is_on { "ON" } else { "OFF" }]
+}
+
 impl Fence {
-    /// Whether the sources permit `CLIENT PAUSE`, and their fence. It changes nothing.
+    /// Whether the sources can be paused, and their fence. It changes nothing.
     pub(super) fn probe(sources: &mut Sources) -> Result<(bool, Self), Failure> {
-        let (mut can_pause, mut can_configure) = (true, true);
         let works = |reply: Value| !matches!(reply, Value::Error(_));
+        if sources.is_proxy {
+            let source = &mut sources.servers[0];
+            let was_closed = match source.try_call(&["DEL", &missing_key()])? {
+                Value::Error(error) if error.starts_with("READONLY") => true,
+                Value::Error(_) => return Ok((false, Self::None)),
+                _ => false,
+            };
+            let can_close = works(source.try_call(&read_only(was_closed))?);
+            return Ok((can_close, if can_close { Self::ReadOnly { was_closed } } else { Self::None }));
+        }
+        let (mut can_pause, mut can_configure) = (true, true);
         for source in &mut sources.servers {
             can_pause &= works(source.try_call(&["CLIENT", "PAUSE", "0", "WRITE"])?);
             can_configure &= match source.config(REPLICAS)? {
@@ -43,10 +65,29 @@ impl Fence {
 
     pub(super) fn plan(self) -> &'static str {
         match self {
-            Self::Refuse => "the source will refuse writes afterwards",
+            Self::Refuse | Self::ReadOnly { .. } => "the source will refuse writes afterwards",
             Self::Pause => "the source forbids CONFIG SET, so its writes will stay paused for 24 hours",
             Self::None => "nothing can keep writes from the source afterwards",
         }
+    }
+
+    /// Stops the sources' writes. Except on a raft-proxy, that times out if this process dies.
+    pub(super) fn pause(self, sources: &mut Sources, timeout: Duration) -> Result<(), Failure> {
+        if let Self::ReadOnly { .. } = self {
+            return self.raise(sources);
+        }
+        let millis = timeout.as_millis().to_string();
+        sources
+            .servers
+            .iter_mut()
+            .try_for_each(|source| source.call(&["CLIENT", "PAUSE", &millis, "WRITE"]).map(drop))
+    }
+
+    pub(super) fn unpause(self, sources: &mut Sources) -> Result<(), Failure> {
+        sources.servers.iter_mut().try_for_each(|source| match self {
+            Self::ReadOnly { was_closed } => source.call(&read_only(was_closed)).map(drop),
+            _ => source.try_call(&["CLIENT", "UNPAUSE"]).map(drop),
+        })
     }
 
     pub(super) fn raise(self, sources: &mut Sources) -> Result<(), Failure> {
@@ -59,6 +100,7 @@ impl Fence {
                     source.call(&["CONFIG", "SET", REPLICAS, UNREACHABLE])?
                 }
                 Self::Pause => source.call(&["CLIENT", "PAUSE", DAY_MS, "WRITE"])?,
+                Self::ReadOnly { .. } => source.call(&read_only(true))?,
                 Self::None => continue,
             };
         }
@@ -75,6 +117,11 @@ impl Fence {
             Self::Pause => {
                 "Writes to the source hang for 24 hours, or until it restarts, and it still serves its old \
                             data. To undo that: CLIENT UNPAUSE"
+                    .to_owned()
+            }
+            Self::ReadOnly { .. } => {
+                "The source refuses writes with READONLY, and still serves its old data. To undo that: raft-proxy ctl \
+                 read-only off"
                     .to_owned()
             }
             Self::None => {

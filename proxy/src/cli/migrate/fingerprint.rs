@@ -1,19 +1,23 @@
 //! Fingerprints of keys.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Instant;
 
+use adapter::clock::unix_ms;
 use adapter::command::arg::parse_i64;
 use adapter::rdb;
 use adapter_pager::Content;
 use bytes::Bytes;
 
-use super::dialect::Dialect;
+use super::by_type::IDEMPOTENCE_LIMITS;
+use super::dialect::{Dialect, Method};
+use super::obstacles::long_integers;
 use super::reader::{Piece, Reader};
-use super::server::Server;
+use super::server::{Server, keyed};
 use super::sketch::Sketch;
 use crate::cli::Failure;
+use crate::resp::client::Value;
 
 /// Where a HyperLogLog caches its cardinality, which `PFCOUNT` updates only in Redis.
 const HLL_CACHE: std::ops::Range<usize> = 8..16;
@@ -28,6 +32,12 @@ pub(super) struct Fingerprint {
     pub(super) deadline: i64,
     /// The sum of the hashes of its elements.
     sum: u64,
+    /// The server's own [counts](count), where it has answered.
+    counts: Vec<Option<i64>>,
+    /// The fields that the server has returned, though they have expired.
+    expired: i64,
+    /// The hashes of what the replication stream of a raft-proxy lacks.
+    pub(super) unreplicated: BTreeSet<u64>,
     /// By the hash of each element's name.
     vectors: BTreeMap<u64, Sketch>,
 }
@@ -35,7 +45,12 @@ pub(super) struct Fingerprint {
 impl Fingerprint {
     pub(super) fn matches(&self, other: &Self, dialect: Dialect) -> bool {
         let tolerance = if dialect.has_deadlines || self.deadline < 0 { 0 } else { TTL_TOLERANCE_MS };
+        let counts = self.counts.iter().zip(&other.counts).find_map(|(one, other)| one.zip(*other));
         (&self.kind, self.sum) == (&other.kind, other.sum)
+            && counts.is_none_or(|(one, theirs)| {
+                one.wrapping_sub(self.expired) == theirs.wrapping_sub(other.expired)
+            })
+            && (!dialect.is_proxy || self.unreplicated == other.unreplicated)
             && self.deadline.abs_diff(other.deadline) <= tolerance
             && self.vectors.values().zip(other.vectors.values()).all(|(one, other)| one.matches(other))
     }
@@ -48,14 +63,44 @@ pub(super) fn of(
     dialect: Dialect,
     deadline: Option<Instant>,
 ) -> Result<Option<Vec<Fingerprint>>, Failure> {
-    let (mut reader, mut builders) = (Reader::new(keys, dialect), vec![Builder::default(); keys.len()]);
+    let (mut reader, mut builders) =
+        (Reader::new(keys, dialect, server.kvrocks.as_ref()), vec![Builder::default(); keys.len()]);
     while !reader.is_done() {
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return Ok(None);
         }
         reader.round(server, &mut |index, piece| builders[index].absorb(piece))?;
     }
-    Ok(Some(builders.into_iter().map(|builder| builder.print).collect()))
+    let mut prints: Vec<Fingerprint> = builders.into_iter().map(|builder| builder.print).collect();
+    if dialect.method == Method::ByType {
+        count(server, keys, &mut prints)?;
+    }
+    Ok(Some(prints))
+}
+
+/// Asks the server for the size of each key. A copy by type has used the same [`Reader`], and would lack what that misses.
+fn count(server: &mut Server, keys: &[Bytes], prints: &mut [Fingerprint]) -> Result<(), Failure> {
+    let commands = |print: &Fingerprint| -> &'static [&'static str] {
+        match &*print.kind {
+            // A bitmap of Kvrocks answers only the second.
+            "string" => &["STRLEN", "BITCOUNT"],
+            "list" => &["LLEN"],
+            "hash" => &["HLEN"],
+            "set" => &["SCARD"],
+            "zset" => &["ZCARD"],
+            "stream" => &["XLEN"],
+            _ => &[],
+        }
+    };
+    let calls = keys
+        .iter()
+        .zip(&*prints)
+        .flat_map(|(key, print)| commands(print).iter().map(|name| keyed(name, key, &[])));
+    let mut replies = server.read(&calls.collect::<Vec<_>>())?.into_iter();
+    for print in prints {
+        print.counts = replies.by_ref().take(commands(print).len()).map(|reply| reply.integer()).collect();
+    }
+    Ok(())
 }
 
 #[derive(Clone, Default)]
@@ -63,6 +108,8 @@ struct Builder {
     print: Fingerprint,
     /// A scan may return an element twice.
     elements: HashSet<u64>,
+    /// The last page of a hash.
+    fields: Vec<Bytes>,
 }
 
 impl Builder {
@@ -84,14 +131,36 @@ impl Builder {
                 let score = String::from_utf8_lossy(&pair[1]).parse::<f64>().ok();
                 self.add((&pair[0], score.map(|score| (score + 0.0).to_bits())));
             }),
-            Piece::Page(_, _, pairs) => pairs.as_chunks::<2>().0.iter().for_each(|pair| self.add(pair)),
+            Piece::Page(_, _, pairs) => {
+                pairs.as_chunks::<2>().0.iter().for_each(|pair| self.add(pair));
+                self.fields = pairs.to_vec();
+            }
+            Piece::FieldDeadline(field, deadline) if deadline <= unix_ms().cast_signed() => {
+                self.remove_expired(field)
+            }
             Piece::FieldDeadline(field, deadline) => self.add((field, deadline)),
             Piece::Entry(entry) => self.add(entry),
-            Piece::Stream(info) => self.add(info.field("last-generated-id")),
+            Piece::Stream(info) => {
+                self.add(info.field("last-generated-id"));
+                let (duration, size) = IDEMPOTENCE_LIMITS;
+                for (name, default) in
+                    [("idmp-duration", duration), ("idmp-maxsize", size), ("iids-added", 0)]
+                {
+                    let value = info.field(name).integer().filter(|value| *value != default);
+                    self.print.unreplicated.extend(value.map(|value| hash((name, value))));
+                }
+            }
             Piece::Group(group) => self.add(["name", "last-delivered-id"].map(|name| group.field(name))),
             // Redis does not replicate every delivery, so only the id and the owner count.
-            Piece::Pending(group, pending) => self.add((group, pending.get(..2))),
+            Piece::Pending(group, pending) => {
+                self.add((group, pending.get(..2)));
+                // `XNACK` has released it.
+                if let [id, _, Value::Integer(..0), _] = pending {
+                    self.print.unreplicated.insert(hash((group, id)));
+                }
+            }
             Piece::Json(text) => {
+                self.add(long_integers(&text).collect::<Vec<_>>());
                 let parsed = serde_json::from_slice::<serde_json::Value>(&text);
                 self.add(parsed.map_or(text, |json| json.to_string().into()));
             }
@@ -104,7 +173,20 @@ impl Builder {
             }
             Piece::Filter(payload) => self.add(hash_of_bits(&payload)),
             // Nor does it replicate a consumer that has received nothing.
-            Piece::Consumer(..) | Piece::End(_) => {}
+            Piece::Consumer(..) => {}
+            Piece::End(_) if self.print.expired > 0 && self.elements.is_empty() => {
+                (self.print.kind, self.print.deadline) = ("none".to_owned(), -2)
+            }
+            Piece::End(_) => {}
+        }
+    }
+
+    /// An unfinished import shows the fields that have expired in it.
+    fn remove_expired(&mut self, field: &Bytes) {
+        let pair = self.fields.as_chunks::<2>().0.iter().find(|pair| pair[0] == field);
+        if let Some(hash) = pair.map(hash).filter(|hash| self.elements.remove(hash)) {
+            self.print.sum = self.print.sum.wrapping_sub(hash);
+            self.print.expired += 1;
         }
     }
 
@@ -142,7 +224,7 @@ mod tests {
     use super::*;
     use crate::cli::migrate::mock::REDIS;
     use crate::cli::migrate::reader::{PAGE_BYTES, PAGE_ELEMENTS};
-    use crate::resp::client::{Call, Value};
+    use crate::resp::client::Call;
 
     fn value(reply: Reply) -> Value {
         match reply {
@@ -169,7 +251,8 @@ mod tests {
             let args: Vec<&[u8]> = call.iter().map(|arg| &arg[..]).collect();
             value(command::read(&keyspace, &args, 0).unwrap())
         };
-        let (mut reader, mut builder) = (Reader::new(&keys, REDIS), Builder::default());
+        let (mut reader, mut builder) =
+            (Reader::new(&keys, Dialect { has_field_ttls: true, ..REDIS }, None), Builder::default());
         while !reader.is_done() {
             reader
                 .round_with(|calls| Ok(calls.iter().map(read).collect()), &mut |_, piece| {
@@ -196,6 +279,13 @@ mod tests {
             });
             assert!(one.matches(&same, REDIS) && !one.matches(&other, REDIS), "{template}");
         }
+    }
+
+    #[test]
+    fn fields_that_have_expired_do_not_count() {
+        let of = |lines: &str| after(&lines.split("; ").map(str::to_owned).collect::<Vec<_>>());
+        assert!(of("HSET k a 1 b 2; HPEXPIREAT k 9 FIELDS 1 b").matches(&of("HSET k a 1"), REDIS));
+        assert!(of("HSET k a 1; HPEXPIREAT k 9 FIELDS 1 a").matches(&of("DEL k"), REDIS));
     }
 
     #[test]

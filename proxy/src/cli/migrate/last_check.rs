@@ -1,7 +1,8 @@
 //! The comparison at the cut-over, while the sources take no writes.
 //!
 //! Redis 8.8.0 does not replicate a `VADD` that replaces an element, nor the attributes of one with `CAS`. So an earlier
-//! comparison of a vector set holds only if its source has run no `VADD` since.
+//! comparison of a vector set holds only if its source has run no `VADD` since. Nor does a raft-proxy replicate the
+//! idempotent producers and released entries of streams, so its streams are compared again if one had such state.
 
 use std::time::Instant;
 
@@ -11,8 +12,7 @@ use super::Migration;
 use super::compare::{self, Suspect, Unsettled};
 use crate::cli::Failure;
 
-const VECTOR_ADVICE: &str =
-    "stop the clients that send VADD and run this command again, or raise --max-pause";
+const ADVICE: &str = "raise --max-pause, or stop the clients that send VADD and run this command again";
 
 /// What is left to compare. The default is nothing.
 #[derive(Default)]
@@ -44,13 +44,13 @@ impl LastCheck {
         compare::libraries(migration)?;
         let (busy, different) = compare::paused(migration, &self.unsettled.busy, Some(busy_until))?;
         self.unsettled.copied.extend(different);
-        let Some(mut suspects) = self.vector_sets(migration, deadline)? else { return Ok(None) };
-        let has_vectors = !suspects.is_empty();
+        let Some(mut suspects) = self.unreplicated(migration, deadline)? else { return Ok(None) };
+        let has_unreplicated = !suspects.is_empty();
         suspects.extend_from_slice(&self.unsettled.copied);
         for is_copied in [false, true] {
             let (compared, different) = compare::paused(migration, &suspects, deadline)?;
             if compared < suspects.len() {
-                let advice = if has_vectors { VECTOR_ADVICE } else { "raise --max-pause" };
+                let advice = if has_unreplicated { ADVICE } else { "raise --max-pause" };
                 println!("The pause is too short to compare {} keys: {advice}.", suspects.len());
                 return Ok(None);
             }
@@ -64,20 +64,24 @@ impl LastCheck {
         Ok(Some(busy))
     }
 
-    /// The vector sets that have to be compared again; none if the deadline passes first.
-    fn vector_sets(
+    /// The vector sets and streams that have to be compared again; none if the deadline passes first.
+    fn unreplicated(
         &self,
         migration: &mut Migration,
         deadline: Option<Instant>,
     ) -> Result<Option<Vec<Suspect>>, Failure> {
         let Some(before) = &self.vector_writes else { return Ok(Some(Vec::new())) };
         let (now, mut sets) = (vector_writes(migration)?, Vec::new());
-        for place in migration.places()?.into_iter().filter(|place| before[place.source] != now[place.source])
-        {
-            let mut pager = Pager::keys(Some("vectorset"), 10_000);
+        for place in migration.places()? {
+            let kind = match migration.dialect.is_proxy {
+                true if self.unsettled.has_unreplicated => "stream",
+                false if before[place.source] != now[place.source] => "vectorset",
+                _ => continue,
+            };
+            let mut pager = Pager::keys(Some(kind), 10_000);
             while !pager.is_done() {
                 if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                    println!("The pause is too short to find the vector sets: {VECTOR_ADVICE}.");
+                    println!("The pause is too short to find all keys of the type {kind}: {ADVICE}.");
                     return Ok(None);
                 }
                 let mut keys = migration.at(place).0.scan(&mut pager)?;

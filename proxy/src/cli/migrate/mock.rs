@@ -1,12 +1,14 @@
 //! A migration between two scripted servers.
 
-use super::dialect::Dialect;
+use super::dialect::{Dialect, Method};
+use super::kvrocks::Kvrocks;
 use super::selected::Selected;
 use super::{Login, Migration, Server, Sources, sources};
 use crate::resp::client::mock::{TIMEOUT, serve};
 
 pub(super) const REDIS: Dialect = Dialect {
-    is_recent: true,
+    method: Method::Psync,
+    is_proxy: false,
     counts_keys: true,
     has_dump: true,
     has_deadlines: true,
@@ -28,7 +30,8 @@ pub(super) fn migration(
     let (host, port) = sources::split(source.address());
     let target =
         server(target, format!("sources:1\r\nsource0:host={host},port={port},state=streaming,offset=0"));
-    let (sources, selected) = (Sources::discover(source).unwrap(), Selected::new(Default::default()));
+    let (sources, selected) =
+        (Sources::discover(source, &Kvrocks { bitfields: None }).unwrap(), Selected::new(Default::default()));
     Migration { dialect: REDIS, sources, target, selected, timeout: TIMEOUT }
 }
 

@@ -1,17 +1,19 @@
-//! `raft-proxy migrate`: moves a live Redis, Valkey or Redis Cluster into a cluster.
+//! `raft-proxy migrate`: moves a Redis, Valkey, Redis Cluster, Kvrocks or another cluster into a cluster.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | [`server`] | the commands that are sent to a source or the target |
 //! | [`sources`], [`dialect`] | the primaries that hold the data, and the commands that they have |
-//! | [`selected`], [`walk`] | the keys that are copied |
-//! | [`reader`] | reads keys with the commands of their types |
+//! | [`kvrocks`] | the namespaces, counts and bitmaps of a Kvrocks |
+//! | [`selected`], [`obstacles`], [`walk`] | the keys that are copied |
+//! | [`reader`], [`bitmap`] | reads keys with the commands of their types |
 //! | [`checks`] | preflight checks |
 //! | [`replication`] | starts replication, and measures the lag |
 //! | [`scan`], [`by_type`] | copy with `SCAN` instead |
 //! | [`compare`], [`fingerprint`], [`sketch`], [`last_check`] | compare the contents |
 //! | [`cutover`], [`fence`] | switch over, and block later writes to the source |
 
+mod bitmap;
 mod by_type;
 mod checks;
 mod compare;
@@ -19,9 +21,11 @@ mod cutover;
 mod dialect;
 mod fence;
 mod fingerprint;
+mod kvrocks;
 mod last_check;
 #[cfg(test)]
 mod mock;
+mod obstacles;
 mod reader;
 mod replication;
 mod scan;
@@ -31,12 +35,13 @@ mod sketch;
 mod sources;
 mod walk;
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command};
+use clap::{ArgAction, ArgMatches, Command, value_parser};
 
 use super::exposed;
 use super::failure::Failure;
@@ -59,7 +64,7 @@ pub(super) fn command() -> Command {
     };
     Command::new("migrate")
         .about(
-            "Move a Redis, Valkey, Redis Cluster or Kvrocks into a cluster; exits with 2 if the contents differ",
+            "Move a Redis, Valkey, Redis Cluster, Kvrocks or raft-proxy into a cluster; exits with 2 if the contents differ",
         )
         .args([
             option(
@@ -94,6 +99,9 @@ pub(super) fn command() -> Command {
             option("timeout", "DURATION", "How long a server, or the link between them, may be unavailable")
                 .default_value("60s")
                 .value_parser(duration),
+            option("bitfields", "PATTERN", "The bitmaps of a Kvrocks that are used with BITFIELD; may be repeated")
+                .action(ArgAction::Append)
+                .value_parser(value_parser!(OsString)),
             option("source-user", "NAME", "The user at the source; default if not given"),
             option("source-password", "PASSWORD", "The password at the source")
                 .env(SOURCE_PASSWORD)
@@ -132,7 +140,10 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     )?;
     // Its followers may redirect to the leader.
     target.client.endpoints.follows_redirects = true;
-    let mut sources = Sources::discover(seed)?;
+    let bitfields = args
+        .get_many::<OsString>("bitfields")
+        .map(|all| all.cloned().map(OsString::into_encoded_bytes).collect());
+    let mut sources = Sources::discover(seed, &kvrocks::Kvrocks { bitfields })?;
     let mut migration = Migration {
         dialect: dialect::Dialect::probe(&mut sources.servers[0])?,
         sources,
@@ -148,7 +159,10 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         let erases = if plan.erases { " This deletes what the target holds." } else { "" };
         confirm(args, &format!("Start copying?{erases}"))?;
     }
-    if !plan.uses_psync {
+    if plan.hides_cluster {
+        migration.target.call(&["CONFIG", "SET", checks::MODE, "standalone"])?;
+    }
+    if migration.dialect.method != dialect::Method::Psync {
         return scan::run(&mut migration, &plan, args);
     }
     follow(&mut migration, &plan, args, duration("max-pause")).inspect_err(|_| eprintln!("{STILL_FOLLOWING}"))
@@ -162,13 +176,8 @@ fn follow(
 ) -> Result<(), Failure> {
     replication::start(migration)?;
     replication::wait_until_close(migration, cutover::close_enough(max_pause))?;
-    let mut check = LastCheck::default();
-    if !args.get_flag("no-compare") {
-        check = LastCheck::prepare(migration)?;
-    } else if migration.selected.selection.skips_unsupported {
-        // This prints the skipped keys.
-        migration.walk(|_, _, _| Ok(()))?;
-    }
+    let mut check =
+        if args.get_flag("no-compare") { LastCheck::default() } else { LastCheck::prepare(migration)? };
     if args.get_flag("no-cutover") {
         println!("The cluster follows the source. Run this command without --no-cutover to cut over.");
         return Ok(());

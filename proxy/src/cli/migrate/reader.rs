@@ -4,7 +4,9 @@ use adapter::rdb::shown;
 use adapter_pager::{Content, Pager};
 use bytes::Bytes;
 
+use super::bitmap::Bitmap;
 use super::dialect::Dialect;
+use super::kvrocks::Kvrocks;
 use super::server::{Server, keyed};
 use crate::cli::Failure;
 use crate::resp::client::{Call, Value};
@@ -18,7 +20,7 @@ pub(super) enum Piece<'a> {
     Head(&'a str, i64),
     /// A page of a string, and its offset.
     Bytes(usize, Bytes),
-    /// A page of a collection, and its position. Only that of a list may be empty.
+    /// A page of a collection, and its position. It is not empty.
     Page(Content, usize, &'a [Bytes]),
     FieldDeadline(&'a Bytes, i64),
     /// An item of `XRANGE`.
@@ -47,8 +49,8 @@ enum Page {
     Head,
     /// Of a string, a list, a hash, a set or a sorted set.
     Content(Pager),
-    /// Kvrocks has a type for these strings, which only `GET` reads.
-    Bitmap,
+    /// Kvrocks has a type for these strings.
+    Bitmap(Bitmap),
     FieldDeadlines(Vec<Bytes>),
     /// From this id.
     Entries(String),
@@ -68,6 +70,8 @@ enum Page {
 struct Reading<'a> {
     key: &'a Bytes,
     dialect: Dialect,
+    is_kvrocks: bool,
+    is_bitfield: bool,
     deadline: i64,
     /// The last is next.
     pages: Vec<Page>,
@@ -80,8 +84,16 @@ pub(super) type Sink<'s> = dyn FnMut(usize, Piece<'_>) + 's;
 pub(super) struct Reader<'a>(Vec<Reading<'a>>);
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(keys: &'a [Bytes], dialect: Dialect) -> Self {
-        Self(keys.iter().map(|key| Reading { key, dialect, deadline: -1, pages: vec![Page::Head] }).collect())
+    pub(super) fn new(keys: &'a [Bytes], dialect: Dialect, kvrocks: Option<&Kvrocks>) -> Self {
+        let reading = |key: &'a Bytes| Reading {
+            key,
+            dialect,
+            is_kvrocks: kvrocks.is_some(),
+            is_bitfield: kvrocks.is_some_and(|kvrocks| kvrocks.is_bitfield(key)),
+            deadline: -1,
+            pages: vec![Page::Head],
+        };
+        Self(keys.iter().map(reading).collect())
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -89,12 +101,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn round(&mut self, server: &mut Server, sink: &mut Sink<'_>) -> Result<(), Failure> {
-        // These mean that the key has changed since its type was read.
-        let is_change = |error: &str| {
-            let error = error.to_lowercase().replace(' ', "");
-            ["wrongtype", "nosuchkey", "nogroup", "errnotfound"].iter().any(|text| error.contains(text))
-        };
-        self.round_with(|calls| server.checked(calls, is_change), sink)
+        self.round_with(|calls| server.read(calls), sink)
     }
 
     pub(super) fn round_with(
@@ -130,7 +137,7 @@ impl Reading<'_> {
         match page {
             Page::Head => vec![keyed("TYPE", key, &[]), keyed(self.dialect.deadline_command(), key, &[])],
             Page::Content(pager) => vec![pager.request()],
-            Page::Bitmap => vec![keyed("GET", key, &[])],
+            Page::Bitmap(bitmap) => bitmap.calls(key),
             Page::FieldDeadlines(fields) => vec![
                 [keyed("HPEXPIRETIME", key, &["FIELDS", &fields.len().to_string()]), fields.clone()].concat(),
             ],
@@ -166,14 +173,14 @@ impl Reading<'_> {
                 let kind = reply.text();
                 self.deadline = self.dialect.deadline(&replies[1]);
                 sink(Piece::Head(if kind == "bitmap" { "string" } else { &kind }, self.deadline));
-                pages.extend(first_page(&kind, self.key));
+                pages.extend(first_page(&kind, self.key, self.is_kvrocks, self.is_bitfield));
             }
             Page::Content(pager) => self.absorb_content(pager, reply, sink)?,
-            Page::Bitmap => {
-                let all = reply.bytes();
-                for from in (0..all.len().max(1)).step_by(PAGE_BYTES) {
-                    sink(Piece::Bytes(from, all.slice(from..all.len().min(from + PAGE_BYTES))));
+            Page::Bitmap(mut bitmap) => {
+                if let Some((from, bytes)) = bitmap.advance(replies) {
+                    sink(Piece::Bytes(from, bytes));
                 }
+                pages.extend((!bitmap.is_done()).then_some(Page::Bitmap(bitmap)));
             }
             Page::FieldDeadlines(fields) => {
                 let deadlines = fields.iter().zip(items.iter().map(|item| item.integer().unwrap_or(-1)));
@@ -249,7 +256,7 @@ impl Reading<'_> {
         match content {
             Content::String if from > 0 && bytes.is_empty() => {}
             Content::String => sink(Piece::Bytes(from, bytes)),
-            _ if page.is_empty() && content != Content::List => {}
+            _ if page.is_empty() => {}
             _ => sink(Piece::Page(content, from, &page)),
         }
         if content == Content::Hash && self.dialect.has_field_ttls && !page.is_empty() {
@@ -259,13 +266,15 @@ impl Reading<'_> {
     }
 }
 
-fn first_page(kind: &str, key: &Bytes) -> Option<Page> {
+fn first_page(kind: &str, key: &Bytes, is_kvrocks: bool, is_bitfield: bool) -> Option<Page> {
     if let Some(content) = Content::of_type(kind) {
         let size = if content == Content::String { PAGE_BYTES } else { PAGE_ELEMENTS };
-        return Some(Page::Content(Pager::new(content, key.clone(), size as u64)));
+        let mut pager = Pager::new(content, key.clone(), size as u64);
+        pager.is_kvrocks = is_kvrocks;
+        return Some(Page::Content(pager));
     }
     Some(match kind {
-        "bitmap" => Page::Bitmap,
+        "bitmap" => Page::Bitmap(Bitmap::new(is_bitfield)),
         "stream" => Page::Entries("-".to_owned()),
         "ReJSON-RL" => Page::Json,
         "vectorset" => Page::VectorSet,

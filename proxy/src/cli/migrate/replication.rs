@@ -49,8 +49,32 @@ enum Progress {
     /// A link does not work, for this reason.
     Down(String),
     Loading,
+    /// A source has yet to send this many bytes, whose offsets are not known.
+    Queued(u64),
     /// The lag in bytes; 0 if the target has caught up.
     Behind(u64),
+}
+
+/// Where a source's replication stream ends.
+enum End {
+    At(u64),
+    /// After this many bytes that have no offset yet.
+    Queued(u64),
+}
+
+/// The end of the stream with this id, if the source has it. Offsets under other ids are not comparable.
+fn end_of_stream(source: &Info, id: &str) -> Option<End> {
+    if source.text("master_replid") == id {
+        return Some(End::At(source.number("master_repl_offset")));
+    }
+    // A raft-proxy has a stream for each replica.
+    let mut lines = (0..source.number("connected_replicas")).map(|number| format!("replica{number}"));
+    let line =
+        lines.find(|line| source.part(line, "replid") == id && source.part(line, "state") == "online")?;
+    match source.part(&line, "queued_bytes").parse().ok()? {
+        0 => source.part(&line, "sent_offset").parse().ok().map(End::At),
+        bytes => Some(End::Queued(bytes)),
+    }
 }
 
 fn is_cut_off(target: &Info) -> bool {
@@ -65,7 +89,7 @@ fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progres
     if !follows(target, sources) {
         return Ok(Progress::Down("the cluster does not follow the source".to_owned()));
     }
-    let (mut down, mut is_loading, mut lag) = (None, false, 0);
+    let (mut down, mut is_loading, mut lag, mut queued) = (None, false, 0, 0);
     for (index, (info, source)) in wanted.iter().zip(&sources.servers).enumerate() {
         let (name, address) = (format!("source{index}"), source.address());
         let (offset, error) = (target.part(&name, "offset"), target.text(&format!("{name}_error")));
@@ -76,28 +100,37 @@ fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progres
                 )));
             }
             "loading" => is_loading = true,
-            // Offsets are comparable only under the same replication id.
-            "streaming" if target.part(&name, "replid") == info.text("master_replid") => {
-                lag += info.number("master_repl_offset").saturating_sub(offset.parse().unwrap_or(0));
-            }
+            "streaming" => match end_of_stream(info, target.part(&name, "replid")) {
+                Some(End::At(end)) => lag += end.saturating_sub(offset.parse().unwrap_or(0)),
+                Some(End::Queued(bytes)) => queued += bytes,
+                None => down = Some(format!("the cluster is connecting to {address}")),
+            },
             "down" => down = Some(format!("the link to {address} is down: {error}")),
             _ => down = Some(format!("the cluster is connecting to {address}")),
         }
     }
-    Ok(down.map_or(if is_loading { Progress::Loading } else { Progress::Behind(lag) }, Progress::Down))
+    Ok(match down {
+        Some(reason) => Progress::Down(reason),
+        None if is_loading => Progress::Loading,
+        None if queued > 0 => Progress::Queued(queued),
+        None => Progress::Behind(lag),
+    })
 }
 
-/// Waits until the target reaches the source offsets in `wanted`. Returns its `INFO`, or `None` at the deadline.
+/// Waits until the target reaches the source offsets in `wanted`, or later ones. Returns its `INFO`, or `None` at the deadline.
 pub(super) fn drain(
     migration: &mut Migration,
-    wanted: &[Info],
+    wanted: &mut Vec<Info>,
     deadline: Instant,
 ) -> Result<Option<Info>, Failure> {
     let began = Instant::now();
     loop {
         let target = migration.target.info(&["replication", "keyspace"])?;
-        if let Progress::Behind(0) = progress(&target, wanted, &migration.sources)? {
-            return Ok(Some(target));
+        match progress(&target, wanted, &migration.sources)? {
+            Progress::Behind(0) => return Ok(Some(target)),
+            Progress::Behind(_) | Progress::Loading => {}
+            // A source gets a new replication id with its first replica, and when it restarts.
+            Progress::Down(_) | Progress::Queued(_) => *wanted = migration.sources.positions()?,
         }
         if Instant::now() >= deadline {
             return Ok(None);
@@ -108,9 +141,9 @@ pub(super) fn drain(
 
 /// Waits until the target reaches the sources' current offsets, and prints the progress.
 pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
-    let (mut wanted, mut working) = (migration.sources.infos(&["replication"])?, Instant::now());
-    while drain(migration, &wanted, Instant::now() + REPORT)?.is_none() {
-        let now = migration.sources.infos(&["replication", "keyspace"])?;
+    let (mut wanted, mut working) = (migration.sources.positions()?, Instant::now());
+    while drain(migration, &mut wanted, Instant::now() + REPORT)?.is_none() {
+        let now = migration.sources.positions()?;
         let target = migration.target.info(&["replication", "keyspace"])?;
         let progress = progress(&target, &now, &migration.sources)?;
         match &progress {
@@ -122,17 +155,13 @@ pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
                 let [here, there] = [target.counts("keys"), sources::counts(&now, "keys")];
                 println!("Loading: {} of {} keys", here.values().sum::<u64>(), there.values().sum::<u64>());
             }
-            Progress::Behind(bytes) => println!("Lag: {bytes} bytes"),
+            Progress::Behind(bytes) | Progress::Queued(bytes) => println!("Lag: {bytes} bytes"),
         }
         if is_cut_off(&target) {
             migration.target.client.fail_over();
         }
         if !matches!(progress, Progress::Down(_)) {
             working = Instant::now();
-        }
-        // A source gets a new replication id with its first replica, and when it restarts.
-        if wanted.iter().zip(&now).any(|(old, new)| old.text("master_replid") != new.text("master_replid")) {
-            wanted = now;
         }
     }
     Ok(())

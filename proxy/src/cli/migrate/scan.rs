@@ -1,4 +1,6 @@
 //! The copy for sources that forbid `PSYNC`: `SCAN`, and then `DUMP` and `RESTORE` or a copy [by type](by_type).
+//!
+//! It is an [`Import`], so the target keeps its old data, and serves the new only after the comparison.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +8,12 @@ use bytes::Bytes;
 use clap::ArgMatches;
 
 use super::checks::Plan;
-use super::dialect::Dialect;
+use super::dialect::{Dialect, Method};
 use super::server::{Server, keyed};
-use super::{Migration, by_type, compare, confirm, sources};
+use super::walk::Walked;
+use super::{Migration, by_type, compare, confirm, kvrocks, sources};
 use crate::cli::Failure;
+use crate::cli::import::Import;
 use crate::resp::client::{Call, Value};
 
 pub(super) const CAVEAT: &str = "This is not a snapshot: writes and deletions during the copy may be lost, keys are read \
@@ -24,24 +28,19 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     if is_final && !args.get_flag("writers-stopped") {
         confirm(args, "Have all writers of the source stopped?")?;
     }
-    if plan.erases {
-        migration.target.call(&["FLUSHALL"])?;
-        migration.target.call(&["FUNCTION", "FLUSH"])?;
+    let import = Import::begin(&migration.target.client.endpoints, plan.erases)?;
+    let copied = copy(migration, &import, plan.keys);
+    migration.target.import = Some(import);
+    if let Err(failure) = copied.and_then(|walked| verify(migration, walked, args)) {
+        match migration.target.call(&["RAFT.IMPORT", "DISCARD"]) {
+            Ok(_) => eprintln!("The copy is discarded, and the cluster has its old data."),
+            Err(_) => eprintln!(
+                "The cluster answers LOADING until you run this command again, or send it RAFT.IMPORT DISCARD."
+            ),
+        }
+        return Err(failure);
     }
-    copy(migration, plan.keys)?;
-    migration.sources.check_slots()?;
-    if !args.get_flag("no-compare") {
-        compare::all(migration, false)?;
-    }
-    // The comparison misses keys that only the target has. Those with a TTL leave the counts at different times.
-    migration.target.call(&["DBSIZE"])?;
-    let theirs = sources::lasting_keys(&migration.sources.infos(&["keyspace"])?);
-    let ours = sources::lasting_keys(&[migration.target.info(&["keyspace"])?]);
-    if theirs != ours && migration.dialect.counts_keys && !migration.selected.omits_keys() {
-        return Err(Failure::Unhealthy(format!(
-            "keys without a TTL: {theirs} on the source, {ours} on the target"
-        )));
-    }
+    migration.target.import.take().map(Import::finish).transpose()?;
     if is_final {
         confirm(args, &format!("Cut over? Note: {}.", plan.fence.plan()))?;
         plan.fence.raise(&mut migration.sources)?;
@@ -50,46 +49,96 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     Ok(())
 }
 
-fn copy(migration: &mut Migration, total: u64) -> Result<(), Failure> {
-    let (dialect, mut copied, mut reported) = (migration.dialect, 0, Instant::now());
-    let copy_keys = if migration.selected.is_by_type { by_type::copy } else { restore };
-    migration.walk(|migration, place, keys| {
-        let (source, target) = migration.at(place);
-        for keys in keys.chunks(BATCH) {
-            copied += copy_keys(source, target, keys, dialect)?;
-        }
-        if reported.elapsed() >= REPORT {
-            println!("Copying: {copied} of {total} keys");
-            reported = Instant::now();
-        }
-        Ok(())
-    })?;
-    match migration.sources.servers[0].libraries()? {
-        Some(libraries) => {
-            for code in libraries.values() {
-                migration.target.call(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
-            }
-        }
-        None => println!("The source forbids FUNCTION LIST, so no functions are copied."),
+fn verify(migration: &mut Migration, walked: Walked, args: &ArgMatches) -> Result<(), Failure> {
+    migration.sources.check_slots()?;
+    if !args.get_flag("no-compare") {
+        compare::all(migration, false)?;
     }
-    println!("Copied {copied} keys.");
+    compare_counts(migration, walked)
+}
+
+/// Compares the sources' own counts of keys with the copy. The comparison of values sees only what `SCAN` returns.
+fn compare_counts(migration: &mut Migration, Walked { scanned, selected }: Walked) -> Result<(), Failure> {
+    let is_kvrocks = migration.sources.servers[0].kvrocks.is_some();
+    if is_kvrocks {
+        migration.sources.servers.iter_mut().try_for_each(kvrocks::count_keys)?;
+    }
+    let infos = migration.sources.infos(&["keyspace"])?;
+    // A read of data, unlike INFO, waits until the node is up to date.
+    migration.target.checked(&[keyed("EXISTS", &Bytes::new(), &[])], |_| false)?;
+    // Keys with a TTL leave the counts at different times. Only Kvrocks counts none that has expired.
+    let (theirs, ours) =
+        (sources::lasting_keys(&infos), sources::lasting_keys(&[migration.target.info(&["keyspace"])?]));
+    let mut least = if is_kvrocks { sources::counts(&infos, "keys").values().sum() } else { theirs };
+    let mut is_short = scanned == selected && ours < theirs;
+    if is_kvrocks && (is_short || scanned < least) {
+        // Its count may include other namespaces, which `KEYS` does not.
+        (is_short, least) = (false, 0);
+        for place in migration.places()? {
+            least += migration.at(place).0.call(&["KEYS", "*"])?.items().len() as u64;
+        }
+    }
+    if scanned < least {
+        return Err(Failure::Unhealthy(format!(
+            "the source has at least {least} keys, but SCAN returned {scanned}"
+        )));
+    }
+    if is_short || ours > theirs {
+        return Err(Failure::Unhealthy(format!(
+            "keys without a TTL: {theirs} on the source, {ours} on the target"
+        )));
+    }
     Ok(())
+}
+
+/// Sends a write to the target.
+pub(super) type Write<'w> = dyn FnMut(Call) -> Result<(), Failure> + 'w;
+
+fn copy(migration: &mut Migration, import: &Import, total: u64) -> Result<Walked, Failure> {
+    let (dialect, mut walked, mut copied, mut reported) =
+        (migration.dialect, Walked::default(), 0, Instant::now());
+    let copy_keys = if dialect.method == Method::ByType { by_type::copy } else { restore };
+    import.send(|sender| {
+        walked = migration.walk(|migration, place, keys| {
+            let (source, target) = migration.at(place);
+            let database =
+                u8::try_from(target.client.database).map_err(Failure::because("the database number"))?;
+            let mut write =
+                |call: Call| sender.push(database, &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
+            for keys in keys.chunks(BATCH) {
+                copied += copy_keys(source, keys, dialect, &mut write)?;
+            }
+            if reported.elapsed() >= REPORT {
+                println!("Copying: {copied} of {total} keys");
+                reported = Instant::now();
+            }
+            Ok(())
+        })?;
+        let libraries = migration.sources.servers[0].libraries()?;
+        if libraries.is_none() {
+            println!("The source forbids FUNCTION LIST, so no functions are copied.");
+        }
+        libraries.iter().flatten().try_for_each(|(_, code)| sender.push(0, &[b"FUNCTION", b"LOAD", code]))
+    })?;
+    println!("Copied {copied} keys.");
+    Ok(walked)
 }
 
 /// Returns how many of the keys still existed.
 fn restore(
     source: &mut Server,
-    target: &mut Server,
     keys: &[Bytes],
     dialect: Dialect,
+    write: &mut Write<'_>,
 ) -> Result<usize, Failure> {
-    let mut writes = Vec::new();
+    let mut copied = 0;
     for (key, dumped) in keys.iter().zip(dump(source, keys, dialect)?) {
-        writes.extend(dumped.map(|[deadline, payload]| {
-            vec!["RESTORE".into(), key.clone(), deadline, payload, "REPLACE".into(), "ABSTTL".into()]
-        }));
+        if let Some([deadline, payload]) = dumped {
+            write(vec!["RESTORE".into(), key.clone(), deadline, payload, "REPLACE".into(), "ABSTTL".into()])?;
+            copied += 1;
+        }
     }
-    target.checked(&writes, |_| false).map(|replies| replies.len())
+    Ok(copied)
 }
 
 /// For each key that exists, its expiry time or 0, and its payload.

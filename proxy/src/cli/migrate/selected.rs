@@ -3,26 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use adapter::command::selection::Selection;
-use adapter::keyspace::Kind;
 use adapter::rdb::shown;
 use bytes::Bytes;
 
-use super::by_type;
-use super::server::{Server, keyed};
+use super::dialect::Dialect;
+use super::obstacles::{self, Obstacle};
+use super::server::Server;
 use crate::cli::Failure;
 use crate::resp::client::Call;
 
 pub(super) struct Selected {
     pub(super) selection: Selection,
-    /// Whether keys are copied by type, which not all types allow.
-    pub(super) is_by_type: bool,
     /// The keys that have been listed as skipped.
     reported: BTreeSet<(u64, Bytes)>,
 }
 
 impl Selected {
     pub(super) const fn new(selection: Selection) -> Self {
-        Self { selection, is_by_type: false, reported: BTreeSet::new() }
+        Self { selection, reported: BTreeSet::new() }
     }
 
     /// Whether the target may have fewer keys than the sources.
@@ -54,41 +52,29 @@ impl Selected {
         options
     }
 
-    /// The selected ones of a source's keys. Prints each skipped key once.
-    pub(super) fn filter(
+    /// Removes the keys that cannot be copied. Prints each skipped one once, and describes the others.
+    pub(super) fn inspect(
         &mut self,
         source: &mut Server,
-        mut keys: Vec<Bytes>,
-    ) -> Result<Vec<Bytes>, Failure> {
-        keys.retain(|key| self.selection.selects(key));
-        if !self.selection.skips_unsupported && !self.is_by_type {
-            return Ok(keys);
-        }
-        let kinds =
-            source.checked(&keys.iter().map(|key| keyed("TYPE", key, &[])).collect::<Vec<_>>(), |_| false)?;
-        for (key, kind) in std::mem::take(&mut keys).into_iter().zip(kinds.iter().map(|reply| reply.text())) {
-            let text = || {
-                format!(
-                    "key {} of database {} has the type {}",
-                    shown(&key),
-                    source.client.database,
-                    kind.escape_debug()
-                )
-            };
-            if kind == "none"
-                || by_type::TYPES.contains(&&*kind)
-                || !self.is_by_type && Kind::all().any(|known| known.name() == kind)
-            {
+        keys: &mut Vec<Bytes>,
+        dialect: Dialect,
+    ) -> Result<Vec<String>, Failure> {
+        let (obstacles, database, mut refusals) =
+            (obstacles::find(source, keys, dialect)?, source.client.database, Vec::new());
+        for (key, obstacle) in std::mem::take(keys).into_iter().zip(obstacles) {
+            let Some(Obstacle { reason, can_skip }) = obstacle else {
                 keys.push(key);
+                continue;
+            };
+            let text = format!("key {} of database {database} {reason}", shown(&key));
+            if !can_skip {
+                refusals.push(text);
             } else if !self.selection.skips_unsupported {
-                return Err(Failure::Failed(format!(
-                    "{}, which cannot be copied from this source; --skip-unsupported leaves it out",
-                    text()
-                )));
-            } else if self.reported.insert((source.client.database, key.clone())) {
-                println!("Skipped: {}", text());
+                refusals.push(format!("{text}; --skip-unsupported leaves it out"));
+            } else if self.reported.insert((database, key)) {
+                println!("Skipped: {text}");
             }
         }
-        Ok(keys)
+        Ok(refusals)
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use adapter_pager::Pager;
 use bytes::Bytes;
 
+use super::kvrocks::Kvrocks;
 use crate::cli::Failure;
+use crate::cli::import::Import;
 use crate::resp::client::{Call, Client, Endpoints, Login, Value};
 
 /// Builds the command `name key rest...`.
@@ -18,6 +20,10 @@ pub(super) fn keyed(name: &'static str, key: &Bytes, rest: &[&str]) -> Call {
 /// Its client repeats commands after a failure, so all of them must be idempotent.
 pub(super) struct Server {
     pub(super) client: Client,
+    /// None for other products.
+    pub(super) kvrocks: Option<Kvrocks>,
+    /// The unfinished copy on the target, which its reads then see.
+    pub(super) import: Option<Import>,
 }
 
 /// The fields of `INFO`.
@@ -26,31 +32,46 @@ pub(super) struct Info(BTreeMap<String, String>);
 impl Server {
     /// Connects to the first address that answers.
     pub(super) fn connect(list: Vec<String>, login: Login, timeout: Duration) -> Result<Self, Failure> {
-        Ok(Self { client: Client::connect(Endpoints::new(list, login, timeout)).map_err(Failure::Failed)? })
+        Ok(Self {
+            client: Client::connect(Endpoints::new(list, login, timeout)).map_err(Failure::Failed)?,
+            kvrocks: None,
+            import: None,
+        })
     }
 
-    /// Another server with the same login.
+    /// Another server of the same product, with the same login.
     pub(super) fn sibling(&self, address: &str) -> Result<Self, Failure> {
         let Endpoints { login, timeout, .. } = &self.client.endpoints;
-        Self::connect(vec![address.to_owned()], login.clone(), *timeout)
+        Ok(Self {
+            kvrocks: self.kvrocks.clone(),
+            ..Self::connect(vec![address.to_owned()], login.clone(), *timeout)?
+        })
     }
 
     pub(super) fn address(&self) -> &str {
         self.client.address()
     }
 
-    /// The replies to commands on keys. Any error that is not expected is a failure.
+    fn pipeline(&mut self, calls: &[Call]) -> Result<Vec<Value>, Failure> {
+        let wrapped = self
+            .import
+            .as_ref()
+            .map(|import| Vec::from_iter(calls.iter().map(|call| import.wrap(call.clone()))));
+        Ok(self.client.pipeline(wrapped.as_deref().unwrap_or(calls))?)
+    }
+
+    /// The replies to reads of keys. Any error that is not expected is a failure.
     pub(super) fn checked(
         &mut self,
         calls: &[Call],
         is_expected: fn(&str) -> bool,
     ) -> Result<Vec<Value>, Failure> {
-        let replies = self.client.pipeline(calls)?;
+        let replies = self.pipeline(calls)?;
         for (call, reply) in calls.iter().zip(&replies) {
             if let Value::Error(error) = reply
                 && !is_expected(error)
             {
-                let key = &call[1 + usize::from(call[0] == "XINFO" || call[0] == "XGROUP")];
+                let key = &call[1 + usize::from(call[0] == "XINFO" || call[0] == "OBJECT")];
                 return Err(Failure::Failed(format!(
                     "{} (key {})",
                     self.refusal(&call[0], error),
@@ -59,6 +80,14 @@ impl Server {
             }
         }
         Ok(replies)
+    }
+
+    /// The replies to reads of keys whose types were read before. An error means that the key has changed since.
+    pub(super) fn read(&mut self, calls: &[Call]) -> Result<Vec<Value>, Failure> {
+        self.checked(calls, |error| {
+            let error = error.to_lowercase().replace(' ', "");
+            ["wrongtype", "nosuchkey", "nogroup", "errnotfound"].iter().any(|text| error.contains(text))
+        })
     }
 
     /// The reply to a command, which may be an error.
@@ -99,7 +128,9 @@ impl Server {
 
     /// The code of each function library by its name; none if `FUNCTION` is forbidden.
     pub(super) fn libraries(&mut self) -> Result<Option<BTreeMap<String, Bytes>>, Failure> {
-        let Value::Array(libraries) = self.try_call(&["FUNCTION", "LIST", "WITHCODE"])? else {
+        let Some(Value::Array(libraries)) =
+            self.pipeline(&[["FUNCTION", "LIST", "WITHCODE"].map(Bytes::from).into()])?.pop()
+        else {
             return Ok(None);
         };
         let named =

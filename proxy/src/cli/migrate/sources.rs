@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::dialect::{RAFT_PROXY, product};
+use super::kvrocks::Kvrocks;
 use super::server::{Info, Server};
 use crate::cli::Failure;
 use crate::resp::client::Value;
@@ -10,18 +12,23 @@ pub(super) struct Sources {
     pub(super) servers: Vec<Server>,
     /// The slots of each primary by its address; empty without a Redis Cluster.
     slots: BTreeMap<String, String>,
+    /// The source is a raft-proxy. Any of its nodes has all data, and can close it to writes.
+    pub(super) is_proxy: bool,
 }
 
 impl Sources {
-    pub(super) fn discover(mut seed: Server) -> Result<Self, Failure> {
+    pub(super) fn discover(mut seed: Server, kvrocks: &Kvrocks) -> Result<Self, Failure> {
         if is_kiwi(&mut seed)? {
             return Err(Failure::Failed(format!(
                 "{} is a Kiwi: start a node beside it, and run `raft-proxy ctl adopt`; see docs/kiwi-migration.md",
                 seed.address()
             )));
         }
-        if !seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1") {
-            return Ok(Self { servers: vec![seed], slots: BTreeMap::new() });
+        let product = product(&seed.info(&["server"])?).0;
+        seed.kvrocks = (product == "Kvrocks").then(|| kvrocks.clone());
+        let is_proxy = product == RAFT_PROXY;
+        if is_proxy || !seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1") {
+            return Ok(Self { servers: vec![seed], slots: BTreeMap::new(), is_proxy });
         }
         let slots = slots(&mut seed)?;
         if slots.is_empty() {
@@ -31,7 +38,7 @@ impl Sources {
             )));
         }
         let servers = slots.keys().map(|address| seed.sibling(address)).collect::<Result<_, _>>()?;
-        Ok(Self { servers, slots })
+        Ok(Self { servers, slots, is_proxy })
     }
 
     pub(super) fn is_cluster(&self) -> bool {
@@ -53,8 +60,22 @@ impl Sources {
         Ok(())
     }
 
+    /// The `INFO` of each source, which reflects all writes that it has acknowledged.
     pub(super) fn infos(&mut self, sections: &[&str]) -> Result<Vec<Info>, Failure> {
+        if self.is_proxy {
+            self.servers[0].call(&["RAFT.READ", "linearizable", "DBSIZE"])?;
+        }
         self.servers.iter_mut().map(|server| server.info(sections)).collect()
+    }
+
+    /// The same with the offsets of replication and the counts of keys.
+    pub(super) fn positions(&mut self) -> Result<Vec<Info>, Failure> {
+        self.infos(&[if self.is_proxy { "replicas" } else { "replication" }, "keyspace"])
+    }
+
+    /// Whether a source with this `INFO` follows another server.
+    pub(super) fn is_replica(&self, info: &Info) -> bool {
+        if self.is_proxy { info.number("sources") > 0 } else { info.text("role") != "master" }
     }
 }
 

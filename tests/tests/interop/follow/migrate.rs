@@ -3,6 +3,7 @@
 use tests::ask::wait_for;
 use tests::certificates::Certificates;
 use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::engine::Engine::Embedded;
 use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
@@ -189,7 +190,8 @@ fn keys_are_selected_mapped_and_skipped_by_either_method() {
         let with = |more: &str, code| {
             migrate(&stock, &solo, &format!("{flags} {more}").split(' ').collect::<Vec<_>>(), code)
         };
-        assert_has(&with("--no-cutover", 1), &["app:array"]);
+        assert_has(&with("--check", 1), &["FAILED   keys: key \"app:array\""]);
+        assert_has(&with("--no-cutover", 1), &["app:array", "nothing was changed"]);
         let output = with("--no-cutover --skip-unsupported", 0);
         assert_has(&output, &["Skipped: key \"app:array\" of database 0 has the type array"]);
         assert_eq!(output.matches("Skipped").count(), 1, "{output}");
@@ -263,7 +265,7 @@ fn vector_writes_that_redis_does_not_replicate_arrive_by_the_cut_over() {
         ]);
         running.answer("y");
         let output = running.finish(0, WAIT_TIMEOUT);
-        assert_has(&output, &["warning  mode", "listen.redis_mode", "Copied again: \"old\""]);
+        assert_has(&output, &["Copied again: \"old\""]);
         assert!(
             ["f", "q", "b", "r"].iter().all(|key| !output.contains(&format!("again: \"{key}\""))),
             "{output}"
@@ -273,4 +275,52 @@ fn vector_writes_that_redis_does_not_replicate_arrive_by_the_cut_over() {
         }
         assert_has(&node.ask("RAFT.FOLLOW REPLACE 0 old"), &["no complete copy"]);
     });
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn the_mode_of_a_standalone_source_is_kept_on_every_node() {
+    let (mut cluster, stock) = (Cluster::start(&[Embedded; 3]), Stock::start(Flavor::Redis8, &[]));
+    let run = |flag| {
+        Migrate::start(stock.port, &cluster.ports(), &["--replace", "--max-pause", "60s", flag])
+            .finish(0, WAIT_TIMEOUT)
+    };
+    run("--check");
+    assert_eq!(cluster.client(0).info("redis_mode"), "cluster");
+    run("--yes");
+    cluster.crash_and_restart(2);
+    cluster.wait_for_status(2, "the restart", |_| true);
+    for index in 0..3 {
+        cluster.client(index).await_info("server", "redis_mode:standalone");
+    }
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn another_cluster_is_migrated_through_a_follower_while_it_takes_writes() {
+    let (old, new) = (Cluster::start(&[Embedded; 3]), Solo::start(&[]));
+    let (leader, mut node) = (old.leader(), new.client());
+    let (mut source, from) = (old.client(leader), old.ports()[(leader + 1) % 3]);
+    let lines = "HSET h a 1 b 2;HEXPIRE h 86400 FIELDS 1 a;SET timed 1 EX 86400;XGROUP CREATE s g 0 MKSTREAM;XADD s 1 f v;\
+        XREADGROUP GROUP g c STREAMS s >;XNACK s g FAIL IDS 1 1;XCFGSET s IDMP-DURATION 86400;SELECT 3;RPUSH l a;SELECT 0";
+    data::run(&mut source, &lines.split(';').map(str::to_owned).collect::<Vec<_>>());
+    let mut running = Migrate::start(from, &[new.port], &["--replace", "--max-pause", "120s"]);
+    running.answer("y");
+    wait_for("the comparison", || running.output().contains("Cut over?"));
+    let add = "XADD s IDMP producer message * f v";
+    let (id, mut acknowledged) = (source.ask(add), 0);
+    running.answer("y");
+    wait_for("the fence", || match source.ask("INCR n") {
+        reply if reply == READONLY => true,
+        reply => {
+            acknowledged += 1;
+            assert_eq!(reply, format!(":{acknowledged}"));
+            false
+        }
+    });
+    assert_has(&running.finish(0, WAIT_TIMEOUT), &["is raft-proxy", "method: PSYNC", "read-only off"]);
+    contents::assert_equal(from, new.port);
+    assert_eq!(node.ask("XPENDING s g - + 9"), source.ask("XPENDING s g - + 9"));
+    node.check(&[(add, &id), ("INCR n", &format!(":{}", acknowledged + 1))]);
+    source.check(&[("INCR n", READONLY)]);
 }
