@@ -23,7 +23,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     if !String::from_utf8_lossy(&archive).contains("lua_last_serial") {
         return Err("the C compiler has ignored CFLAGS".into());
     }
-    println!("cargo::rerun-if-changed=src/deterministic.h");
+    for header in ["deterministic", "interning", "vm_meter"] {
+        println!("cargo::rerun-if-changed=src/{header}.h");
+    }
     println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
     // mlua needs these symbols, but follows this crate on the linker's command line.
     lua.libs().iter().for_each(|name| println!("cargo::rustc-link-lib=static:+whole-archive={name}"));

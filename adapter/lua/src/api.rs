@@ -3,13 +3,13 @@
 use mlua::{Lua, MultiValue, Table, Value};
 use smallvec::SmallVec;
 
-use crate::args::{Args, Text, as_number, as_text, one, to_number};
+use crate::args::{Args, BYTES_PARSED, Text, as_number, as_text, one};
 use crate::convert::{command_error, error_table, to_lua};
 use crate::host::HOST;
 use crate::library::{BAD_NAME, is_name};
 use crate::run::{Registered, Termination};
 use crate::script::sha1_hex;
-use crate::{CostModel, Flags, LogLevel, Reply, number};
+use crate::{CostModel, Flags, LogLevel, Reply, legacy, number};
 
 type Results = mlua::Result<MultiValue>;
 /// The name and the arguments of a command.
@@ -56,6 +56,10 @@ impl From<CostModel> for Api {
 
 /// The fixed cost of a command call, in instructions.
 const COMMAND: u64 = 600;
+/// That of writing a line to the log.
+const LOG: u64 = 600;
+/// That of reading a named argument or a flag of `register_function`.
+const FLAG: u64 = 20;
 
 /// The numeric constants of the `redis` table.
 fn numbers(api: Api) -> [(&'static str, u32); 10] {
@@ -203,7 +207,7 @@ fn log(args: &Args<'_>) -> Results {
     if args.count() < 2 {
         return Err(fail(args, "redis.log() requires two arguments or more."));
     }
-    let Some(level) = to_number(args.get(1)) else {
+    let Some(level) = args.to_number(args.get(1))? else {
         return Err(fail(args, "First argument must be a number (log level)."));
     };
     let level = match number::truncate(level) {
@@ -216,6 +220,7 @@ fn log(args: &Args<'_>) -> Results {
     let texts: Vec<_> = args.all()[1..].iter().filter_map(as_text).collect();
     let slices: Vec<&[u8]> = texts.iter().map(|text| &**text).collect();
     args.run.send(slices.iter().map(|s| s.len()).sum())?;
+    args.run.charge_current(LOG)?;
     let line = slices.join(&b' ');
     // There is no host while a library is loaded.
     if HOST.is_set() {
@@ -228,7 +233,7 @@ fn set_resp(args: &Args<'_>) -> Results {
     if args.count() != 1 {
         return Err(fail(args, "redis.setresp() requires one argument."));
     }
-    match to_number(args.get(1)).map(number::truncate) {
+    match args.to_number(args.get(1))?.map(number::truncate) {
         Some(2) => args.run.resp3.set(false),
         Some(3) => args.run.resp3.set(true),
         _ => return Err(fail(args, "RESP version must be 2 or 3.")),
@@ -241,7 +246,7 @@ fn set_repl(args: &Args<'_>) -> Results {
     if args.count() != 1 {
         return Err(fail(args, "redis.set_repl() requires one argument."));
     }
-    let flags = to_number(args.get(1)).map_or(0, number::truncate) as i32;
+    let flags = args.to_number(args.get(1))?.map_or(0, number::truncate) as i32;
     if flags & !3 != 0 {
         let text = "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
         return Err(fail(args, text));
@@ -271,16 +276,20 @@ fn register(args: &Args<'_>) -> Results {
         _ => Err("wrong number of arguments to redis.register_function"),
     };
     let function = function.map_err(|text| fail(args, text))?;
+    if !legacy::undercharges(args.run.model) {
+        args.run.send(function.name.len() + function.description.as_ref().map_or(0, Vec::len))?;
+        args.run.charge(function.name.len() as u64 / BYTES_PARSED)?;
+    }
     if !is_name(&function.name) {
         return Err(fail(args, BAD_NAME.trim_start_matches("ERR ")));
     }
     let mut loading = args.run.loading.borrow_mut();
     let registered = loading.get_or_insert_default();
-    if registered.iter().any(|other| other.name == function.name) {
+    if !registered.names.insert(function.name.clone()) {
         drop(loading);
         return Err(fail(args, "Function already exists in the library"));
     }
-    registered.push(function);
+    registered.functions.push(function);
     Ok(MultiValue::new())
 }
 
@@ -307,6 +316,9 @@ fn named(args: &Args<'_>) -> Result<Registered, &'static str> {
         let (key, value) = entry.map_err(|_| "named arguments could not be read")?;
         let key =
             as_text(&key).ok_or("named argument key given to redis.register_function is not a string")?;
+        // A name can be spelled in thousands of cases. If a charge ends the run, its error takes the place of this one.
+        let bytes = key.len() + value.as_string().map_or(0, |text| text.as_bytes().len());
+        args.run.charge_current(FLAG + bytes as u64 / BYTES_PARSED).map_err(|_| "stopped")?;
         match (&*key.to_ascii_lowercase(), value) {
             (b"function_name", Value::String(text)) => name = Some(text.as_bytes().to_vec()),
             (b"function_name", _) => {
@@ -320,7 +332,9 @@ fn named(args: &Args<'_>) -> Result<Registered, &'static str> {
             (b"callback", _) => {
                 return Err("callback argument given to redis.register_function must be a function");
             }
-            (b"flags", Value::Table(names)) => flags = read_flags(&names).ok_or("unknown flag given")?,
+            (b"flags", Value::Table(names)) => {
+                flags = read_flags(args, &names).ok_or("unknown flag given")?
+            }
             (b"flags", _) => {
                 return Err(
                     "flags argument to redis.register_function must be a table representing function \
@@ -335,9 +349,10 @@ fn named(args: &Args<'_>) -> Result<Registered, &'static str> {
     Ok(Registered { name, description, flags, callback })
 }
 
-fn read_flags(names: &Table) -> Option<Flags> {
+fn read_flags(args: &Args<'_>, names: &Table) -> Option<Flags> {
     let mut flags = Flags::default();
     for at in 1.. {
+        args.run.charge_current(FLAG).ok()?;
         match names.raw_get(at).ok()? {
             Value::Nil => break,
             name => flags.set(&as_text(&name)?.to_ascii_lowercase()).then_some(())?,

@@ -7,6 +7,14 @@ use mlua::{BorrowedBytes, Lua, MultiValue, Table, Value};
 use crate::number::{self, Digits};
 use crate::run::Run;
 
+/// The arguments that the price of a call includes, and the cost of each other one.
+const FREE_ARGUMENTS: usize = 8;
+const ARGUMENT: u64 = 3;
+/// The cost of an argument with a fraction, which the function may have to format.
+const FLOAT_ARGUMENT: u64 = 40;
+/// Bytes that cost one instruction when they are parsed.
+pub(crate) const BYTES_PARSED: u64 = 4;
+
 /// The arguments of one call. Positions count from 1, as in Lua.
 pub(crate) struct Args<'a> {
     pub(crate) lua: &'a Lua,
@@ -50,14 +58,6 @@ pub(crate) fn as_text(value: &Value) -> Option<Text> {
     }
 }
 
-/// Converts a number or a numeric string.
-pub(crate) fn to_number(value: &Value) -> Option<f64> {
-    match value {
-        Value::String(text) => number::parse(&text.as_bytes()),
-        other => as_number(other),
-    }
-}
-
 /// The name of a value's type as scripts see it.
 pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
@@ -75,6 +75,25 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
 impl<'a> Args<'a> {
     pub(crate) fn new(lua: &'a Lua, run: &'a Run, values: &'a [Value]) -> Self {
         Self { lua, run, values, caller: 1 }
+    }
+
+    /// Charges and calls a library function. Its runtime errors can be caught; a memory error terminates the run.
+    pub(crate) fn call<R>(&self, function: fn(&Args<'_>) -> mlua::Result<R>) -> mlua::Result<R> {
+        if let Some(more) = self.values.get(FREE_ARGUMENTS..) {
+            let price = |value| if matches!(value, &Value::Number(_)) { FLOAT_ARGUMENT } else { ARGUMENT };
+            self.run.charge_current(more.iter().map(price).sum())?;
+        }
+        self.run.native(self.lua, || function(self)).or_else(|error| {
+            // It may have read its arguments without paying, and quoted them.
+            let texts = self.values.iter().filter_map(Value::as_string);
+            self.run
+                .charge_current(texts.map(|text| text.as_bytes().len() as u64).sum::<u64>() / BYTES_PARSED)?;
+            Err(match error {
+                mlua::Error::MemoryError(_) => self.run.out_of_memory(),
+                mlua::Error::RuntimeError(text) => self.fail(text),
+                other => other,
+            })
+        })
     }
 
     /// The same arguments, for a function that scripts call through a wrapper written in Lua.
@@ -104,7 +123,14 @@ impl<'a> Args<'a> {
     }
 
     pub(crate) fn number(&self, at: usize) -> mlua::Result<f64> {
-        to_number(self.get(at)).ok_or_else(|| self.type_error(at, "number"))
+        self.to_number(self.get(at))?.ok_or_else(|| self.type_error(at, "number"))
+    }
+
+    /// Converts a number or a numeric string.
+    pub(crate) fn to_number(&self, value: &Value) -> mlua::Result<Option<f64>> {
+        let Value::String(text) = value else { return Ok(as_number(value)) };
+        let text = text.as_bytes();
+        self.run.charge_current(text.len() as u64 / BYTES_PARSED).map(|()| number::parse(&text))
     }
 
     /// Truncates a numeric argument, as Lua does.

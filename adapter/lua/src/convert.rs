@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
-use mlua::{Lua, RegistryKey, Table, Value};
+use mlua::{Lua, LuaString, RegistryKey, Table, Value};
 use smallvec::SmallVec;
 
-use crate::args::{as_number, as_text, type_name};
+use crate::args::{BYTES_PARSED, as_number, as_text, type_name};
 use crate::run::Run;
 use crate::{Reply, legacy, number};
 
@@ -269,22 +269,27 @@ fn begin(lua: &Lua, run: &Run, value: &Value, depth: usize) -> mlua::Result<Valu
 
 fn begin_table(lua: &Lua, run: &Run, table: &Table) -> mlua::Result<ValueStart> {
     run.charge(TABLE)?;
+    let scan = |text: &LuaString| run.charge_current(text.as_bytes().len() as u64 / BYTES_PARSED);
     if let Value::String(text) = table.raw_get("err")? {
+        scan(&text)?;
         return Ok(ValueStart::Whole(error_reply(&text.as_bytes())));
     }
     if let Value::String(text) = table.raw_get("ok")? {
+        scan(&text)?;
         return Ok(ValueStart::Whole(Reply::Status(line(until_nul(&text.as_bytes())))));
     }
     if let Some(n) = as_number(&table.raw_get("double")?) {
         return Ok(ValueStart::Whole(Reply::Double(n)));
     }
     if let Value::String(text) = table.raw_get("big_number")? {
+        scan(&text)?;
         let digits = line(&text.as_bytes()).into_owned();
         return Ok(ValueStart::Whole(Reply::BigNumber(digits.into_bytes().into())));
     }
     if let Value::Table(parts) = table.raw_get("verbatim_string")?
         && let (Value::String(_), Value::String(text)) = (parts.raw_get("format")?, parts.raw_get("string")?)
     {
+        scan(&text)?;
         return Ok(ValueStart::Whole(Reply::Verbatim(text.as_bytes().to_vec().into())));
     }
     if let Value::Table(entries) = table.raw_get("map")? {

@@ -8,11 +8,11 @@ use mlua::{Function as Chunk, Table, Value};
 
 use crate::convert::{error_reply, raised_reply, to_reply};
 use crate::host::HOST;
-use crate::run::{Registered, Termination};
+use crate::run::{Registered, Registrations, Termination};
 use crate::sandbox::{Sandbox, compile};
 use crate::{
     Aborted, Api, CostModel, Function, Host, Library, Limit, Limits, LogLevel, Reply, Script, bytecode,
-    meters, random,
+    legacy, meters, random,
 };
 
 /// Limits of the compiled code cache: entries and source bytes. [`Limits::warm_heap`] bounds it too.
@@ -20,6 +20,9 @@ const MAX_CHUNKS: usize = 512;
 const MAX_SOURCES: usize = 8 << 20;
 /// The bytes of garbage that are worth a collection. With more, it would have left the CPU's caches when it is reused.
 const MIN_GARBAGE: usize = 64 << 10;
+
+/// The work that compiling a source may take, in instructions. It is no part of a run, because the code may be cached.
+const MAX_COMPILE_WORK: u64 = 150_000_000;
 
 /// Why a run has no result.
 #[derive(Debug, thiserror::Error)]
@@ -156,19 +159,22 @@ impl Interpreter {
     ///
     /// The API is no newer than `newest`. The legacy API is tried first, so that a stored library
     /// registers the same functions as when it was stored.
-    pub fn load(&mut self, source: Bytes, newest: Api) -> Result<Library, Failed> {
-        match Self::load_once(source.clone(), Api::Legacy) {
-            Err(Failed::Reply(_)) if newest != Api::Legacy => Self::load_once(source, newest),
+    pub fn load(&mut self, source: Bytes, newest: Api, prices: CostModel) -> Result<Library, Failed> {
+        self.instructions_used = 0;
+        match self.load_once(source.clone(), Api::Legacy, prices) {
+            Err(Failed::Reply(_)) if newest != Api::Legacy => self.load_once(source, newest, prices),
             loaded => loaded,
         }
     }
 
-    fn load_once(source: Bytes, api: Api) -> Result<Library, Failed> {
+    fn load_once(&mut self, source: Bytes, api: Api, prices: CostModel) -> Result<Library, Failed> {
         let mut library = Library::parse(source).map_err(Failed::Reply)?;
-        let limits = Limits::LOAD;
-        let mut fresh = Warm::with_api(limits.prices, api)?;
-        let chunk = fresh.compile(&Called::Function(&library, b""), &limits)?;
-        let registered = fresh.limited(&limits, true, |sandbox| register(sandbox, &chunk))?;
+        let limits = Limits { prices, ..Limits::LOAD };
+        let mut fresh = Warm::with_api(prices, api)?;
+        let (chunk, compile_work) = fresh.compile(&Called::Function(&library, b""), &limits)?;
+        let registered = fresh.limited(&limits, true, |sandbox| register(sandbox, &chunk));
+        self.instructions_used += compile_work + fresh.sandbox.run.take_used();
+        let registered = registered?;
         if registered.is_empty() {
             return Err(Failed::Reply(Reply::error("ERR No functions registered")));
         }
@@ -176,7 +182,7 @@ impl Interpreter {
         Ok(library)
     }
 
-    /// The instructions of the last run of a script or function.
+    /// The instructions of the last run of a script or function, or of the last load.
     pub fn instructions_used(&self) -> u64 {
         self.instructions_used
     }
@@ -283,10 +289,10 @@ impl Warm {
             kept.used = self.uses;
             return Ok(kept.code.clone());
         }
-        let chunk = self.compile(called, limits)?;
+        let (chunk, _) = self.compile(called, limits)?;
         let code = match limits.prices {
             CostModel::Legacy => Code::Chunk(chunk),
-            _ => self.prepare(called, &chunk)?,
+            _ => self.prepare(called, chunk)?,
         };
         let source = called.source().len();
         self.make_space(source);
@@ -295,12 +301,14 @@ impl Warm {
         Ok(code)
     }
 
-    /// Instruments a chunk, and loads it if it is a library without state.
-    fn prepare(&mut self, called: &Called<'_>, chunk: &Chunk) -> Result<Code, Failed> {
+    /// Instruments a chunk if the cost model needs that, and loads it if it is a library without state.
+    fn prepare(&mut self, called: &Called<'_>, mut chunk: Chunk) -> Result<Code, Failed> {
         let dump = chunk.dump(false);
         let bytecode = bytecode::Chunk::read(&dump)?;
         let stays_loaded = matches!(called, Called::Function(..)) && bytecode.is_stateless();
-        let chunk = meters::instrumented(&self.sandbox.lua, bytecode)?;
+        if legacy::is_instrumented(self.sandbox.run.model) {
+            chunk = meters::instrumented(&self.sandbox.lua, bytecode)?;
+        }
         if !stays_loaded {
             return Ok(Code::Chunk(chunk));
         }
@@ -314,7 +322,8 @@ impl Warm {
         })
     }
 
-    fn compile(&self, called: &Called<'_>, limits: &Limits) -> Result<Chunk, Failed> {
+    /// Returns the code, and the instructions that Lua has counted for it.
+    fn compile(&self, called: &Called<'_>, limits: &Limits) -> Result<(Chunk, u64), Failed> {
         let (code, name, env, what) = match called {
             Called::Script(script) => {
                 (script.code(), "@user_script", &self.sandbox.eval_env, "script (new function)")
@@ -327,10 +336,16 @@ impl Warm {
         lua.set_globals(env.clone())?;
         // Small sources need no limit. A large one is compiled in a fresh state, where the limit is deterministic.
         let source = called.source().len();
+        let meter = self.sandbox.run.vm_meter.get();
+        if meter.is_some() {
+            self.sandbox.set_hook(MAX_COMPILE_WORK)?;
+        }
         lua.set_memory_limit(if source > limits.source { lua.used_memory() + limits.memory } else { 0 })?;
         let compiled = compile(lua, code, name.as_bytes());
+        let work = meter.map_or(0, |meter| meter.read().instructions);
+        lua.remove_hook();
         lua.set_memory_limit(0)?;
-        compiled.map_err(|error| match error {
+        compiled.map(|chunk| (chunk, work)).map_err(|error| match error {
             mlua::Error::MemoryError(_) => Failed::OverLimit(Limit::Memory),
             mlua::Error::SyntaxError { message, .. } => {
                 Failed::Reply(error_reply(format!("ERR Error compiling {what}: {message}").as_bytes()))
@@ -390,8 +405,10 @@ impl Warm {
     ) -> Result<T, Failed> {
         let sandbox = &self.sandbox;
         sandbox.run.start(limits, fresh, sandbox.lua.used_memory())?;
-        sandbox.set_hook()?;
+        sandbox.set_hook(limits.instructions)?;
         let result = body(sandbox);
+        // If this fails, the run is dead.
+        let _ = sandbox.run.charge_vm();
         sandbox.lua.set_memory_limit(0)?;
         sandbox.lua.remove_hook();
         let dead = sandbox.run.dead();
@@ -478,6 +495,10 @@ fn call(
     }
     // An error that bypassed the handler is either an out-of-memory error or a string.
     let value = sandbox.run.caught(&sandbox.lua, value)?;
+    if !legacy::undercharges(sandbox.run.model) {
+        // Reading the error's fields can call a metamethod.
+        sandbox.lua.set_memory_limit(sandbox.run.ceiling())?;
+    }
     Err(Failed::Reply(raised_reply(&value, &String::from_utf8_lossy(called.name()))))
 }
 
@@ -485,10 +506,10 @@ fn call(
 fn register(sandbox: &Sandbox, chunk: &Chunk) -> Result<Vec<Registered>, Failed> {
     sandbox.lua.set_globals(sandbox.library_env.clone())?;
     sandbox.show_to_library(&sandbox.load_globals)?;
-    *sandbox.run.loading.borrow_mut() = Some(Vec::new());
+    *sandbox.run.loading.borrow_mut() = Some(Registrations::default());
     let keep = sandbox.lua.create_function(|_, raised: Value| Ok(raised))?;
     let mut results = sandbox.call(chunk, &keep)?;
-    let registered = sandbox.run.loading.borrow_mut().take().unwrap_or_default();
+    let registered = sandbox.run.loading.borrow_mut().take().unwrap_or_default().functions;
     if results.pop_front() == Some(Value::Boolean(true)) {
         return Ok(registered);
     }

@@ -1,5 +1,5 @@
 //! The older [cost models](CostModel). [`CostModel::Legacy`] is that of scripts before cluster version 5, and of
-//! [loading](Limits::LOAD) a library.
+//! [loading](Limits::LOAD) a library before version 8.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -18,6 +18,8 @@ pub(crate) const UNORDERED: &str = "a table with tables, functions or coroutines
                                     same on every node";
 /// The cost of inspecting a metatable before a collection.
 const METATABLE: u64 = 100;
+/// Bytes of Lua memory that cost one instruction when they survive a collection.
+const BYTES_COLLECTED: u64 = 4;
 
 /// The bytes of the longest string that raise the cost of every instruction by one.
 const BYTES_BESIDE_INSTRUCTION: usize = 2048;
@@ -41,9 +43,19 @@ pub(crate) fn prices(model: CostModel) -> Prices {
     }
 }
 
-/// Scripts are not instrumented.
-pub(crate) fn lacks_meters(model: CostModel) -> bool {
+/// `string.gmatch` copies its subject.
+pub(crate) fn copies_subject(model: CostModel) -> bool {
     model == CostModel::Legacy
+}
+
+/// Scripts are instrumented to call [`Meters`](crate::meters::Meters).
+pub(crate) fn is_instrumented(model: CostModel) -> bool {
+    matches!(model, CostModel::WithoutArrayMetatable | CostModel::WithoutObjectKeys)
+}
+
+/// Lua itself counts only instructions, and some work of library functions is free.
+pub(crate) fn undercharges(model: CostModel) -> bool {
+    model != CostModel::Current
 }
 
 /// Library functions run under the allocator's limit, and garbage is collected only at a tick.
@@ -51,9 +63,14 @@ pub(crate) fn checks_memory_in_allocator(model: CostModel) -> bool {
     model == CostModel::Legacy
 }
 
-/// A collection is charged for the contents of strings too.
-pub(crate) fn walks_strings(model: CostModel) -> bool {
-    model == CostModel::Legacy
+/// The cost of a collection that leaves `live` bytes, where at most `structure` are not the contents of strings.
+pub(crate) fn collection_cost(model: CostModel, live: usize, structure: usize) -> u64 {
+    let walked = match model {
+        CostModel::Legacy => live,
+        CostModel::WithoutArrayMetatable | CostModel::WithoutObjectKeys => live.min(structure),
+        CostModel::Current => 0,
+    };
+    walked as u64 / BYTES_COLLECTED
 }
 
 /// A plain search is charged up to the end of its subject, even if it finds a match.

@@ -7,8 +7,9 @@
 //! Start with [`Interpreter`]: it runs a [`Script`] or a function of a [`Library`] against a [`Host`], which executes
 //! the script's commands. `sandbox` builds the script's environment, and `prelude.lua` is the part of it that calls
 //! back into scripts. `run` does the accounting. `text`, `json`, `msgpack`, `pack` and `bits` reimplement the libraries
-//! so that their work is metered. `bytecode` inserts calls to `meters` around the instructions whose time depends on
-//! their operands. `deterministic.h` removes the dependence on addresses from Lua itself.
+//! so that their work is metered. Three headers change Lua itself: `deterministic.h` removes the dependence on
+//! addresses, `vm_meter.h` counts the work whose time depends on its operands, and `interning.h` prevents collisions in
+//! the string table. `legacy`, `meters` and `bytecode::instrument` keep the counts of old log entries.
 //!
 //! A script first runs in a warm Lua state, which is reused across scripts and allows only a little memory growth.
 //! Beyond that, the run fails with [`Failed::NeedsRoom`]. The caller then rolls back its effects and runs it again in a
@@ -19,6 +20,7 @@ mod args;
 mod bits;
 mod bytecode;
 mod convert;
+mod errors;
 mod fault_injection;
 mod format;
 mod host;
@@ -41,6 +43,7 @@ mod tables;
 mod text;
 #[cfg(test)]
 mod thresholds;
+mod vm_meter;
 
 pub use adapter_api::Reply;
 pub use api::Api;

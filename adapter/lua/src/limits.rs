@@ -23,17 +23,18 @@ pub enum CostModel {
     ///
     /// The count includes the size of Lua's heap, so this sandbox must keep allocating exactly what it does now.
     Legacy,
-    /// Long strings and lists are charged for by the operations that use them.
+    /// Lua itself counts the work whose time depends on its operands.
     #[default]
     Current,
-    /// The same prices, in a sandbox that cannot iterate over objects as keys, and that charges for allocation earlier.
+    /// Scripts are instrumented to pay for long strings and lists. They cannot iterate over objects as keys, and are
+    /// charged for allocation earlier.
     WithoutObjectKeys,
     /// Like the former, and `cjson` has no array metatable.
     WithoutArrayMetatable,
 }
 
 impl Limits {
-    /// For loading a library or a script. The log does not record these limits, so they never change.
+    /// For loading a library or a script. The log does not record these limits, so only their cost model ever changes.
     pub const LOAD: Self = Self {
         instructions: 50_000_000,
         memory: 64 << 20,

@@ -1,4 +1,4 @@
--- The Lua side of meters.rs.
+-- The Lua side of meters.rs and of string.gmatch.
 local select, charge, next_match = ...
 
 local function vararg(...)

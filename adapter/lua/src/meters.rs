@@ -1,8 +1,9 @@
-//! Charges for long strings and long lists where they are used, under [`CostModel::Current`](crate::CostModel::Current).
+//! Charges for long strings and long lists where they are used, in entries of cluster versions 5 to 7.
 //!
 //! Scripts are [instrumented](crate::bytecode) to call these functions. They find them in their environment: a table
 //! that behaves like `_G`, but that no script can refer to.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use mlua::chunk::ChunkMode;
@@ -11,6 +12,10 @@ use mlua::{Function, Lua, RegistryKey, Table, Value};
 use crate::bytecode::{COMPARE, CONCAT, Chunk, VARARG};
 use crate::run::{PRELUDE, Run};
 
+/// Comparisons are metered once a run has a string of this length.
+pub(crate) const LONG_STRING: usize = 1024;
+/// Bytes of a concatenation that cost one instruction.
+const BYTES_CONCATENATED: u64 = 32;
 /// The fixed cost of a concatenation, which often has to format a number.
 const PER_CONCAT: u64 = 100;
 /// The fixed cost of a metered comparison.
@@ -23,30 +28,24 @@ pub(crate) struct Meters {
     /// The environment of scripts and that of libraries.
     pub(crate) environments: [Table; 2],
     compare: Function,
+    has_long_string: Cell<bool>,
     /// The default order of `table.sort`.
     pub(crate) less: RegistryKey,
-    /// Makes the iterator of `string.gmatch` from a subject and a pattern.
-    pub(crate) matches: RegistryKey,
 }
 
 impl Meters {
-    /// `proxies` are the `_G` of scripts and of libraries. `stock` is Lua's own.
+    /// `proxies` are the `_G` of scripts and of libraries.
     pub(crate) fn new(
         lua: &Lua,
         run: &Rc<Run>,
         proxies: [&Table; 2],
-        stock: &Table,
-        next_match: Function,
+        vararg: &Function,
     ) -> mlua::Result<Self> {
-        let [for_concat, for_compare, for_charge] = [(); 3].map(|()| run.clone());
+        let [for_concat, for_compare] = [(); 2].map(|()| run.clone());
         let concat = lua.create_function(move |lua, result: Value| concat(lua, &for_concat, &result))?;
         let compare = lua.create_function(move |_, operands| compare(&for_compare, &operands))?;
-        let charge = lua.create_function(move |_, count: u64| for_charge.charge(count))?;
-        let given = (stock.get::<Function>("select")?, charge, next_match);
-        let (vararg, matches): (Function, RegistryKey) =
-            lua.load(include_str!("meters.lua")).set_name(PRELUDE).call(given)?;
         let environment = |proxy: &Table| {
-            let environment = lua.create_table_from([(CONCAT, &concat), (VARARG, &vararg)])?;
+            let environment = lua.create_table_from([(CONCAT, &concat), (VARARG, vararg)])?;
             environment.raw_set(COMPARE, false)?;
             environment.set_metatable(proxy.metatable()).map(|()| environment)
         };
@@ -54,11 +53,14 @@ impl Meters {
         let less = lua.load("return function(a, b) return a < b end").set_name(PRELUDE).into_function()?;
         let less = instrumented(lua, Chunk::read(&less.dump(false))?)?;
         less.set_environment(environments[0].clone())?;
-        Ok(Self { environments, compare, less: less.call(())?, matches })
+        Ok(Self { environments, compare, has_long_string: Cell::new(false), less: less.call(())? })
     }
 
     /// Comparisons are metered only once a run has a long string. Until then they are as fast as without a meter.
     pub(crate) fn meter_comparisons(&self, on: bool) -> mlua::Result<()> {
+        if self.has_long_string.replace(on) == on {
+            return Ok(());
+        }
         let meter = if on { Value::Function(self.compare.clone()) } else { Value::Boolean(false) };
         self.environments.iter().try_for_each(|environment| environment.raw_set(COMPARE, &meter))
     }
@@ -73,7 +75,10 @@ pub(crate) fn instrumented(lua: &Lua, mut chunk: Chunk<'_>) -> mlua::Result<Func
 fn concat(lua: &Lua, run: &Run, result: &Value) -> mlua::Result<()> {
     run.charge(PER_CONCAT)?;
     if let Value::String(text) = result {
-        run.charge_concat(text.as_bytes().len())?;
+        let bytes = text.as_bytes().len();
+        run.note_concatenated(bytes);
+        run.note_string(bytes)?;
+        run.charge(bytes as u64 / BYTES_CONCATENATED)?;
     }
     run.collect_if_due(lua)
 }

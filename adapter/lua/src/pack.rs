@@ -2,7 +2,7 @@
 
 use mlua::{MultiValue, Value};
 
-use crate::args::{Args, one, to_number};
+use crate::args::{Args, BYTES_PARSED, one};
 use crate::number;
 
 type Results = mlua::Result<MultiValue>;
@@ -59,6 +59,7 @@ impl<'a> Format<'a> {
         if digits == 0 {
             return Ok(default);
         }
+        self.args.run.charge_current(digits as u64 / BYTES_PARSED)?;
         let mut value: i32 = 0;
         for digit in &self.text[self.at..self.at + digits] {
             let next = value.checked_mul(10).and_then(|n| n.checked_add(i32::from(digit - b'0')));
@@ -202,7 +203,7 @@ fn check_length(args: &Args<'_>, data: &[u8], at: usize, size: usize) -> mlua::R
 
 /// The size for `c0` is the number before it.
 fn previous_size(args: &Args<'_>, results: &mut Vec<Value>) -> mlua::Result<usize> {
-    match results.pop().as_ref().and_then(to_number) {
+    match args.to_number(&results.pop().unwrap_or(Value::Nil))? {
         Some(n) if n < 0.0 => Ok(usize::MAX),
         Some(n) => Ok(n as usize),
         None => Err(args.fail("format 'c0' needs a previous size")),

@@ -3,27 +3,21 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashSet;
 
-use mlua::{Function, Lua, Table, Value};
+use mlua::{Function, Lua, RegistryKey, Table, Value};
 
 use crate::host::HOST;
 use crate::json::Config;
-use crate::meters::Meters;
+use crate::meters::{LONG_STRING, Meters};
 use crate::prices::Prices;
+use crate::vm_meter::VmMeter;
 use crate::{CostModel, Limit, Limits, legacy};
 
 /// VM instructions between checks of the limits.
 pub(crate) const TICK: u64 = 1000;
-/// What raising an error from a library function costs: mlua makes a traceback.
-const RAISE: u64 = 4000;
 /// Bytes of a string that cost one instruction when they are copied or compared.
 const BYTES_PER_INSTRUCTION: u64 = 16;
-const BYTES_CONCATENATED: u64 = 32;
-
-/// Comparisons are metered once a run has a string of this length.
-pub(crate) const LONG_STRING: usize = 1024;
-
-/// Bytes of Lua memory that cost one instruction when they survive a collection.
-const BYTES_COLLECTED: u64 = 4;
+/// Charges between two readings of Lua's own meter. No hook runs while a library function works on tables.
+const CHARGES_PER_READING: u32 = 16;
 
 /// The memory that a script has to itself. The rest is [reported](crate::Host::hold), in multiples of [`HELD_STEP`].
 pub(crate) const OWN_MEMORY: usize = 64 << 20;
@@ -57,17 +51,30 @@ pub(crate) struct Registered {
     pub(crate) callback: Function,
 }
 
+/// The functions of a library in their order, and their names.
+#[derive(Default)]
+pub(crate) struct Registrations {
+    pub(crate) functions: Vec<Registered>,
+    pub(crate) names: HashSet<Vec<u8>>,
+}
+
 /// The state of one run, shared by the callbacks of one Lua state.
 #[derive(Default)]
 pub(crate) struct Run {
     pub(crate) model: CostModel,
     pub(crate) prices: Prices,
-    /// Not set under legacy prices.
+    /// Set under the current cost model.
+    pub(crate) vm_meter: OnceCell<VmMeter>,
+    charges: Cell<u32>,
+    /// Set if scripts are instrumented.
     pub(crate) meters: OnceCell<Meters>,
-    has_long_string: Cell<bool>,
+    /// Makes the iterator of `string.gmatch` from a subject and a pattern.
+    pub(crate) matches: OnceCell<RegistryKey>,
+    /// The size of the result that the running library function has built so far.
+    built: Cell<usize>,
     /// String bytes charged since the last memory check. Their allocation is not charged again.
     paid: Cell<usize>,
-    /// All other allocated bytes. Collection time depends on these, and hardly at all on string contents.
+    /// All other allocated bytes, by which older cost models charge for a collection.
     structure: Cell<usize>,
     used: Cell<u64>,
     limit: Cell<u64>,
@@ -82,7 +89,7 @@ pub(crate) struct Run {
     addresses: RefCell<Option<Table>>,
     addressed: Cell<usize>,
     /// Filled while a library is loaded; `None` otherwise.
-    pub(crate) loading: RefCell<Option<Vec<Registered>>>,
+    pub(crate) loading: RefCell<Option<Registrations>>,
     /// Addresses of the read-only tables that scripts see.
     pub(crate) proxies: RefCell<HashSet<usize>>,
     fresh: Cell<bool>,
@@ -140,19 +147,16 @@ impl Run {
         self.nesting.set(0);
         self.sent.set(0);
         self.most_sent.set(MAX_SENT_FACTOR * limits.memory);
-        self.set_has_long_string(false)
-    }
-
-    fn set_has_long_string(&self, has: bool) -> mlua::Result<()> {
-        match self.meters.get() {
-            Some(meters) if self.has_long_string.replace(has) != has => meters.meter_comparisons(has),
-            _ => Ok(()),
-        }
+        self.charges.set(0);
+        self.meters.get().map_or(Ok(()), |meters| meters.meter_comparisons(false))
     }
 
     /// Notes a string that the script can access. A long one turns on metering of comparisons.
     pub(crate) fn note_string(&self, bytes: usize) -> mlua::Result<()> {
-        if bytes < LONG_STRING { Ok(()) } else { self.set_has_long_string(true) }
+        self.meters
+            .get()
+            .filter(|_| bytes >= LONG_STRING)
+            .map_or(Ok(()), |meters| meters.meter_comparisons(true))
     }
 
     /// Releases the run's Lua values.
@@ -198,6 +202,32 @@ impl Run {
 
     /// Charges instructions, and terminates the run if that exceeds its limit.
     pub(crate) fn charge(&self, instructions: u64) -> mlua::Result<()> {
+        self.charges.set((self.charges.get() + 1) % CHARGES_PER_READING);
+        if self.charges.get() == 0 {
+            self.charge_vm()?;
+        }
+        self.add(instructions)
+    }
+
+    /// Charges for work that is free under older cost models.
+    pub(crate) fn charge_current(&self, instructions: u64) -> mlua::Result<()> {
+        if legacy::undercharges(self.model) { Ok(()) } else { self.charge(instructions) }
+    }
+
+    /// Charges what Lua itself has counted since the last call.
+    pub(crate) fn charge_vm(&self) -> mlua::Result<()> {
+        let Some(reading) = self.vm_meter.get().map(VmMeter::read) else { return Ok(()) };
+        if reading.is_out_of_memory {
+            // Whatever has happened since in the warm state would not happen in a fresh one.
+            self.dead.set(self.dead.get().filter(|_| self.fresh.get()));
+            return Err(self.out_of_memory());
+        }
+        self.note_concatenated(reading.concatenated);
+        self.add(reading.instructions)?;
+        if reading.is_stopped { Err(self.kill(Termination::Over(Limit::Instructions))) } else { Ok(()) }
+    }
+
+    fn add(&self, instructions: u64) -> mlua::Result<()> {
         if self.dead.get().is_some() {
             return Err(mlua::Error::external(Thrown));
         }
@@ -225,10 +255,14 @@ impl Run {
         }
         self.collect_if_due(lua)?;
         let limit = lua.set_memory_limit(0)?;
+        self.built.set(0);
         let result = function();
         lua.set_memory_limit(limit)?;
         self.check_memory(lua)?;
-        result
+        // A result is charged for when it is complete.
+        result.or_else(|error| {
+            self.charge_current(self.built.get() as u64 / BYTES_PER_INSTRUCTION).and(Err(error))
+        })
     }
 
     /// Ends the run if Lua uses more memory than it may.
@@ -250,7 +284,7 @@ impl Run {
     fn report(&self, result: usize) -> mlua::Result<()> {
         let bytes = self.heap.get().saturating_sub(OWN_MEMORY) + 2 * result.saturating_sub(OWN_MEMORY);
         let bytes = bytes - bytes % HELD_STEP;
-        if self.held.replace(bytes) == bytes || legacy::has_small_heap(self.model) {
+        if self.held.replace(bytes) == bytes || legacy::has_small_heap(self.model) || !HOST.is_set() {
             return Ok(());
         }
         HOST.with(|host| host.hold(bytes)).map_err(|_| self.kill(Termination::Aborted))
@@ -279,11 +313,9 @@ impl Run {
         self.charge(bytes as u64 / BYTES_PER_INSTRUCTION)
     }
 
-    /// Counts the result of `..`, which Lua has built in a buffer and then copied.
-    pub(crate) fn charge_concat(&self, bytes: usize) -> mlua::Result<()> {
+    /// Notes that the results of `..`, which Lua has built in a buffer and then copied, are paid for.
+    pub(crate) fn note_concatenated(&self, bytes: usize) {
         self.paid.set(self.paid.get().saturating_add(2 * bytes));
-        self.note_string(bytes)?;
-        self.charge(bytes as u64 / BYTES_CONCATENATED)
     }
 
     /// Counts a list of values that a script gets at once, and can pass on in one instruction.
@@ -316,6 +348,7 @@ impl Run {
 
     /// Terminates the run if a string of this size would not fit into its heap. The caller charges for the bytes.
     pub(crate) fn check_fits(&self, bytes: usize) -> mlua::Result<()> {
+        self.built.set(self.built.get().max(bytes));
         if bytes.saturating_add(self.heap.get()) > self.memory.get() && !legacy::has_small_heap(self.model) {
             return Err(self.out_of_memory());
         }
@@ -336,7 +369,9 @@ impl Run {
     /// Called each [`TICK`] instructions of the virtual machine.
     pub(crate) fn tick(&self, lua: &Lua) -> mlua::Result<()> {
         self.charge(TICK + TICK * self.surcharge.per_instruction())?;
+        // An error in the hook ends the run: see `vm_meter.h`. Lua can only have run out of stack.
         self.account_for_memory(lua)
+            .map_err(|error| if legacy::undercharges(self.model) { error } else { self.out_of_memory() })
     }
 
     /// Collects garbage between two ticks: a thousand instructions can leave more of it than there is memory.
@@ -351,6 +386,7 @@ impl Run {
 
     /// Charges for what was allocated since the last call, and collects garbage if that is due.
     fn account_for_memory(&self, lua: &Lua) -> mlua::Result<()> {
+        self.charge_vm()?;
         let (now, paid) = (lua.used_memory(), self.paid.take());
         let grown = now.saturating_sub(self.seen.replace(now));
         let allocated = self.allocated.get() + grown;
@@ -383,8 +419,7 @@ impl Run {
         // A full collection starts the automatic one again.
         lua.gc_stop();
         let live = lua.used_memory();
-        let walked = if legacy::walks_strings(self.model) { live } else { live.min(self.structure.get()) };
-        self.charge(walked as u64 / BYTES_COLLECTED)?;
+        self.charge(legacy::collection_cost(self.model, live, self.structure.get()))?;
         self.seen.set(live);
         // A high limit is no reason to keep much garbage.
         let most = if legacy::has_small_heap(self.model) {
@@ -404,63 +439,6 @@ impl Run {
         } else {
             Ok(())
         }
-    }
-
-    /// An error with this Lua value.
-    pub(crate) fn raise(&self, value: Value) -> mlua::Error {
-        if let Err(dead) = self.charge(RAISE) {
-            return dead;
-        }
-        *self.thrown.borrow_mut() = Some(value);
-        mlua::Error::external(Thrown)
-    }
-
-    /// An error with this text as it is.
-    pub(crate) fn raise_text(&self, lua: &Lua, text: impl AsRef<[u8]>) -> mlua::Error {
-        match lua.create_string(text) {
-            Ok(text) => self.raise(Value::String(text)),
-            Err(error) => error,
-        }
-    }
-
-    /// Converts a caught error into the value that the script sees. Raises it again if the run was terminated.
-    pub(crate) fn caught(&self, lua: &Lua, value: Value) -> mlua::Result<Value> {
-        if self.dead.get().is_some() {
-            return Err(mlua::Error::external(Thrown));
-        }
-        if let Value::String(text) = &value {
-            // `error` and `assert` have copied it.
-            let bytes = text.as_bytes().len();
-            self.charge_scan(bytes).and_then(|()| self.note_string(bytes))?;
-        }
-        match value {
-            Value::Error(error) => self.caught_error(lua, &error),
-            Value::String(text) if text.as_bytes() == b"not enough memory" => Err(self.out_of_memory()),
-            Value::String(text) => match without_prelude(&text.as_bytes()) {
-                Some(rest) => Ok(Value::String(lua.create_string(rest)?)),
-                None => Ok(Value::String(text)),
-            },
-            value => Ok(value),
-        }
-    }
-
-    fn caught_error(&self, lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
-        if error.downcast_ref::<Thrown>().is_some() {
-            return Ok(self.thrown.borrow_mut().take().unwrap_or(Value::Nil));
-        }
-        let mut error = error;
-        while let mlua::Error::CallbackError { cause, .. } = error {
-            error = cause;
-        }
-        // The number of free value handles depends on the script cache, so running out is treated as lack of memory.
-        if let mlua::Error::MemoryError(_) | mlua::Error::StackError = error {
-            return Err(self.out_of_memory());
-        }
-        let text = match error {
-            mlua::Error::RuntimeError(text) => text.clone(),
-            other => other.to_string(),
-        };
-        Ok(Value::String(lua.create_string(text)?))
     }
 
     /// A number for an object that stays the same in this run, in place of its address.

@@ -4,14 +4,15 @@ use std::rc::Rc;
 
 use mlua::chunk::ChunkMode;
 use mlua::{
-    Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString, MultiValue, StdLib, Table, Value,
-    VmState,
+    Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString, MultiValue, RegistryKey, StdLib, Table,
+    Value, VmState,
 };
 
 use crate::args::{Args, one, type_name};
 use crate::bytecode::Chunk;
 use crate::meters::{self, Meters};
 use crate::run::{PRELUDE, Run, TICK, without_prelude};
+use crate::vm_meter::VmMeter;
 use crate::{Api, CostModel, api, bits, json, legacy, msgpack, pack, random, tables, text};
 
 /// A library function.
@@ -70,8 +71,12 @@ impl Sandbox {
         }
     }
 
-    /// Installs the hook that counts instructions. That also restarts the serial numbers of objects.
-    pub(crate) fn set_hook(&self) -> mlua::Result<()> {
+    /// Installs the hook that counts instructions. That also restarts the serial numbers of objects, and
+    /// Lua's own meter with this limit.
+    pub(crate) fn set_hook(&self, limit: u64) -> mlua::Result<()> {
+        if let Some(meter) = self.run.vm_meter.get() {
+            meter.limit(limit)?;
+        }
         let run = self.run.clone();
         self.lua.set_global_hook(HookTriggers::new().every_nth_instruction(TICK as u32), move |lua, _| {
             run.tick(lua)?;
@@ -109,17 +114,20 @@ impl Builder {
         let mut eval_env = self.environment(&globals, &prelude, &protect)?;
         self.missing(&load_globals, &prelude)?;
         let mut library_env = self.environment(&function_globals, &prelude, &protect)?;
-        if !legacy::lacks_meters(self.run.model) {
-            let (proxies, next_match) = ([&eval_env, &library_env], self.native(text::next_match)?);
-            let meters = Meters::new(&self.lua, &self.run, proxies, &self.stock, next_match)?;
-            [eval_env, library_env] = self.run.meters.get_or_init(|| meters).environments.clone();
+        if !legacy::copies_subject(self.run.model) {
+            let (vararg, matches) = self.helpers()?;
+            self.run.matches.get_or_init(|| matches);
+            if legacy::is_instrumented(self.run.model) {
+                let meters = Meters::new(&self.lua, &self.run, [&eval_env, &library_env], &vararg)?;
+                [eval_env, library_env] = self.run.meters.get_or_init(|| meters).environments.clone();
+            }
         }
         let entry = prelude.get("entry")?;
         let xpcall = self.stock.get("xpcall")?;
         let handler = self.handler()?;
-        if !legacy::hashes_addresses(self.run.model) {
-            // From now on, collections change no table: see `deterministic.h`.
-            self.stock.get::<Function>("collectgarbage")?.call::<()>(("setstepmul", 0))?;
+        if !legacy::undercharges(self.run.model) {
+            let meter = VmMeter::install(&self.lua, &self.stock)?;
+            self.run.vm_meter.get_or_init(|| meter);
         }
         self.lua.gc_collect()?;
         self.lua.gc_stop();
@@ -138,6 +146,14 @@ impl Builder {
         })
     }
 
+    /// The functions of `meters.lua`.
+    fn helpers(&self) -> mlua::Result<(Function, RegistryKey)> {
+        let run = self.run.clone();
+        let charge = self.lua.create_function(move |_, count: u64| run.charge(count))?;
+        let given = (self.stock.get::<Function>("select")?, charge, self.native(text::next_match)?);
+        self.lua.load(include_str!("meters.lua")).set_name(PRELUDE).call(given)
+    }
+
     fn native<R>(&self, function: fn(&Args<'_>) -> mlua::Result<R>) -> mlua::Result<Function>
     where
         R: IntoLuaMulti + 'static,
@@ -145,8 +161,7 @@ impl Builder {
         let run = self.run.clone();
         self.lua.create_function(move |lua, values: MultiValue| {
             let values = values.into_vec();
-            let args = Args::new(lua, &run, &values);
-            run.native(lua, || function(&args)).map_err(|error| reraise(lua, &run, error))
+            Args::new(lua, &run, &values).call(function)
         })
     }
 
@@ -298,7 +313,7 @@ impl Builder {
         self.lua.create_function(move |lua, values: MultiValue| {
             let values = values.into_vec();
             let args = Args::new(lua, &run, &values);
-            let results = run.native(lua, || function(&args)).map_err(|error| reraise(lua, &run, error))?;
+            let results = args.call(function)?;
             if results.front() != Some(&text::CALL_BACK) {
                 return Ok(results);
             }
@@ -403,15 +418,6 @@ impl Builder {
             }
             Ok(Value::Table(table))
         })
-    }
-}
-
-/// Converts a Rust runtime error into one that scripts can catch. A memory error terminates the run.
-fn reraise(lua: &Lua, run: &Run, error: mlua::Error) -> mlua::Error {
-    match error {
-        mlua::Error::MemoryError(_) => run.out_of_memory(),
-        mlua::Error::RuntimeError(text) => Args::new(lua, run, &[]).fail(text),
-        other => other,
     }
 }
 

@@ -140,10 +140,10 @@ fn has_specials(pattern: &[u8]) -> bool {
 }
 
 fn gmatch(args: &Args<'_>) -> Results {
-    let Some(meters) = args.run.meters.get() else { return crate::legacy::gmatch(args) };
+    let Some(matches) = args.run.matches.get() else { return crate::legacy::gmatch(args) };
     // Check the argument types up front.
     args.text(1).and_then(|_| args.text(2))?;
-    args.lua.registry_value::<Function>(&meters.matches)?.call((args.get(1), args.get(2)))
+    args.lua.registry_value::<Function>(matches)?.call((args.get(1), args.get(2)))
 }
 
 /// For the iterator of `gmatch`: the offset at which to continue, then the captures of the next match.
@@ -179,7 +179,10 @@ fn search_from(
     length: usize,
     anchored: bool,
 ) -> mlua::Result<Option<(usize, usize)>> {
-    if start > length { Ok(None) } else { search(args, matcher, start, length, anchored) }
+    if start <= length {
+        return search(args, matcher, start, length, anchored);
+    }
+    if crate::legacy::undercharges(args.run.model) { Ok(None) } else { matcher.finish().map(|()| None) }
 }
 
 /// Handles string replacements directly, and delegates table and function replacements to the prelude.
@@ -245,6 +248,7 @@ fn replace(
             into.push(escaped);
             continue;
         }
+        args.run.charge_current(1)?;
         let captured = match escaped {
             b'0' => Ok(Captured::Text(matcher.whole(range))),
             digit => matcher.capture(usize::from(digit - b'1'), range.0, range.1),
@@ -254,7 +258,7 @@ fn replace(
                 args.run.check_fits(into.len() + text.len())?;
                 into.extend_from_slice(text);
             }
-            Captured::Position(at) => into.extend_from_slice(at.to_string().as_bytes()),
+            Captured::Position(at) => into.extend_from_slice(itoa::Buffer::new().format(at).as_bytes()),
         }
     }
     Ok(())

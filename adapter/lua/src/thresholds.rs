@@ -106,11 +106,11 @@ fn results_are_correct_around_each_change_of_code_path() {
 }
 
 #[test]
-fn comparisons_are_metered_from_the_length_of_a_long_string() {
-    let limits = Limits { instructions: 30_000, ..Limits::default() };
+fn old_entries_meter_comparisons_from_the_length_of_a_long_string() {
+    let limits = Limits { instructions: 30_000, prices: CostModel::WithoutObjectKeys, ..Limits::default() };
     let source = "local s = ('x'):rep(n) for _ = 1, 1000 do local less = s < s end";
     let over = "Err(OverLimit(Instructions))";
-    assert_eq!(around(run::LONG_STRING).map(|n| eval(limits, n, source)), ["Ok(Null)", over, over]);
+    assert_eq!(around(crate::meters::LONG_STRING).map(|n| eval(limits, n, source)), ["Ok(Null)", over, over]);
 }
 
 #[test]

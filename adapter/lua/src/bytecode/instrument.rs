@@ -1,7 +1,7 @@
 //! Wraps the instructions whose time depends on the size of their operands with calls to [`meters`](crate::meters).
 //!
 //! The original instructions stay, with their registers and lines, so results and error messages do not change. The
-//! inserted ones count towards the instruction limit: changing them needs a new cluster version.
+//! inserted ones count towards the instruction limit: only old log entries have them, so they never change.
 
 use super::{Chunk, FIRST_CONSTANT, Instruction, JUMP_BIAS, Prototype, STRING, op};
 

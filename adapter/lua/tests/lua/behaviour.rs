@@ -188,9 +188,11 @@ fn an_abort_by_the_host_cannot_be_caught() {
 }
 
 fn load(code: &str) -> Result<script::Library, String> {
-    new().load(Bytes::copy_from_slice(code.as_bytes()), Api::Current).map_err(|failed| match failed {
-        Failed::Reply(Reply::Error(text)) => text.into_owned(),
-        other => format!("{other:?}"),
+    new().load(Bytes::copy_from_slice(code.as_bytes()), Api::Current, CostModel::Current).map_err(|failed| {
+        match failed {
+            Failed::Reply(Reply::Error(text)) => text.into_owned(),
+            other => format!("{other:?}"),
+        }
     })
 }
 
@@ -327,9 +329,12 @@ fn metering_changes_no_result_and_no_error_message() {
         ]
         .map(str::to_owned),
     );
-    let mut legacy = Interpreter::new(Limits { prices: CostModel::Legacy, ..Limits::default() }).unwrap();
+    let [mut legacy, mut instrumented] = [CostModel::Legacy, CostModel::WithoutObjectKeys]
+        .map(|prices| Interpreter::new(Limits { prices, ..Limits::default() }).unwrap());
     for script in scripts {
-        assert_eq!(run(&mut new(), &script), run(&mut legacy, &script), "{script:.200}");
+        let expected = run(&mut legacy, &script);
+        assert_eq!(run(&mut new(), &script), expected, "{script:.200}");
+        assert_eq!(run(&mut instrumented, &script), expected, "{script:.200}");
     }
 }
 

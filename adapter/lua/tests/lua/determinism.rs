@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use script::{Aborted, Api, Host, Interpreter, Limits, LogLevel, Reply, StateKind};
+use script::{Aborted, Api, CostModel, Host, Interpreter, Limits, LogLevel, Reply, StateKind};
 
 use crate::support::{ScriptGenerator, eval};
 
@@ -161,7 +161,7 @@ fn a_loaded_library_hashes_its_functions_like_a_new_one() {
                 redis.register_function('f', function() \
                 return cmsgpack.pack({[a] = 1, [b] = 2, [c] = 3, [{}] = 4, [{}] = 5, x = 6}) end)";
     let mut ours = Interpreter::new(Limits::default()).unwrap();
-    let library = ours.load(code.into(), Api::Current).unwrap();
+    let library = ours.load(code.into(), Api::Current, CostModel::Current).unwrap();
     run(&mut ours, EXPOSING[0], StateKind::Warm);
     let replies = [StateKind::Fresh, StateKind::Warm, StateKind::Warm]
         .map(|room| ours.call_function(&library, b"f", &[], &[], room, &mut Recorder::default()).unwrap());

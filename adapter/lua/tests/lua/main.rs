@@ -1,6 +1,7 @@
 //! The Lua runtime.
 
 mod behaviour;
+mod crafted;
 mod determinism;
 mod differential;
 mod heavy;

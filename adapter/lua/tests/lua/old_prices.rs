@@ -67,7 +67,10 @@ fn old_entries_stop_at_the_same_instruction() {
         });
     }
     let (source, count) = LIBRARY;
-    let library = Interpreter::new(Limits::default()).unwrap().load(source.into(), Api::Current).unwrap();
+    let library = Interpreter::new(Limits::default())
+        .unwrap()
+        .load(source.into(), Api::Current, CostModel::Legacy)
+        .unwrap();
     costs(count, source, |interpreter, room| {
         interpreter.call_function(&library, b"f", &[b"k"], &[], room, &mut StubHost::default()).map(drop)
     });
@@ -104,7 +107,7 @@ fn a_call_takes_as_many_strings_as_in_that_release() {
     let function = |prices, count| {
         let code = format!("#!lua name=l\nredis.register_function('f', function() {} end)", body(count));
         let mut interpreter = interpreter(prices);
-        let library = interpreter.load(code.into(), Api::Current).unwrap();
+        let library = interpreter.load(code.into(), Api::Current, CostModel::Legacy).unwrap();
         interpreter.call_function(&library, b"f", &[], &[], StateKind::Fresh, &mut StubHost::default())
     };
     assert!(script(CostModel::Legacy, 7976).is_ok());

@@ -30,6 +30,11 @@ pub(in crate::command) fn cost_model(version: u16, entry: u16) -> CostModel {
     }
 }
 
+/// The prices for loading a script or a library.
+pub(in crate::command) fn load_cost_model(version: u16) -> CostModel {
+    if version < WITH_OBJECT_KEYS { CostModel::Legacy } else { CostModel::Current }
+}
+
 /// Whether the error of a script that exceeds a limit names no option.
 pub(in crate::command) fn hides_option(prices: CostModel) -> bool {
     prices != CostModel::Current

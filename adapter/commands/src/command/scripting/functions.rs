@@ -13,6 +13,7 @@ use super::worker::{Worker, with_worker};
 use super::{in_database, in_database_mut, is_flush, scripts};
 use crate::command::arg::is;
 use crate::command::generic::function_payload;
+use crate::command::legacy::scripts::load_cost_model;
 use crate::command::{Call, glob, text};
 
 const NO_LIBRARY: Stop = Stop::text("ERR Library not found");
@@ -175,7 +176,8 @@ pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if let Some(option) = options.iter().find(|option| !is(option, "replace")) {
         return Err(Stop::say(format!("ERR Unknown option given: {}", String::from_utf8_lossy(option))));
     }
-    let library = with_worker(|worker| worker.load(Bytes::copy_from_slice(code), api(keyspace)))?;
+    let prices = load_cost_model(keyspace.cluster_version());
+    let library = with_worker(|worker| worker.load(Bytes::copy_from_slice(code), api(keyspace), prices))?;
     let name = Reply::Bulk(library.name().clone());
     let policy = if options.is_empty() { Policy::Append } else { Policy::Replace };
     let is_there = || in_database(keyspace, FUNCTIONS, || keyspace.meta(&name_of(LIBRARY, library.name())));
@@ -278,9 +280,8 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         _ => return Err(text::bad_words("FUNCTION", call.arg(1))),
     };
     let sources = function_payload::decode(call.arg(2), keyspace.cluster_version())?;
-    let api = api(keyspace);
-    let libraries =
-        with_worker(|worker| sources.into_iter().map(|source| worker.load(source, api)).collect())?;
+    let prices = load_cost_model(keyspace.cluster_version());
+    let libraries = with_worker(|worker| worker.load_all(sources, api(keyspace), prices))?;
     put(keyspace, libraries, policy).map(|()| Reply::OK)
 }
 

@@ -8,7 +8,7 @@ use script::{Failed, Limits, Script};
 
 use super::worker::{Worker, with_worker};
 use super::{evaluated, in_database, in_database_mut, is_flush};
-use crate::command::Call;
+use crate::command::{Call, legacy};
 
 const NO_SCRIPT: Stop = Stop::text("NOSCRIPT No matching script. Please use EVAL.");
 const BAD_FLUSH: Stop = Stop::text("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -64,11 +64,13 @@ pub(in crate::command) fn add(keyspace: &mut dyn KeyspaceMut, script: &Script, m
     Ok(true)
 }
 
-fn compile(source: &[u8]) -> Outcome<Script> {
+fn compile(source: &[u8], version: u16) -> Outcome<Script> {
     with_worker(|worker| {
         let parsed = Script::parse(Bytes::copy_from_slice(source)).map_err(Failed::Reply);
         let script = worker.settle(parsed)?;
-        worker.interpreter.limit(Limits::LOAD);
+        worker
+            .interpreter
+            .limit(Limits { prices: legacy::scripts::load_cost_model(version), ..Limits::LOAD });
         let compiled = worker.interpreter.compile(&script);
         worker.settle(compiled)?;
         worker.keep(&script);
@@ -78,7 +80,8 @@ fn compile(source: &[u8]) -> Outcome<Script> {
 
 /// `raft.cache_script script`
 pub(super) fn cache(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    evaluated::used(keyspace, &compile(call.arg(1))?).map(|()| Reply::OK)
+    let script = compile(call.arg(1), keyspace.cluster_version())?;
+    evaluated::used(keyspace, &script).map(|()| Reply::OK)
 }
 
 /// The SHA-1 of a script, unless its shebang is invalid.
@@ -88,7 +91,7 @@ pub fn sha_of(source: Bytes) -> Option<Bytes> {
 
 /// `SCRIPT LOAD script`
 pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let script = compile(call.arg(2))?;
+    let script = compile(call.arg(2), keyspace.cluster_version())?;
     let most = MAX_LOADED + evaluated::count(keyspace)?;
     let is_kept =
         in_database_mut(keyspace, SCRIPTS, |keyspace| match evaluated::contains(keyspace, script.sha())? {

@@ -314,6 +314,38 @@ fn the_number_of_functions_is_limited_over_all_libraries() {
     call(&mut keyspace, &["FUNCTION", "LOAD", &library("more", 1)]).unwrap();
 }
 
+/// Each round costs the library's top level a million instructions, and next to none before cluster version 8.
+fn costly_library(name: &str, rounds: u32) -> String {
+    format!(
+        "#!lua name={name}\nlocal a, b = ('a'):rep(32e3), ('b'):rep(32e3) \
+         for _ = 1, {rounds}e3 do local less = a < b end redis.register_function('{name}', function() end)"
+    )
+}
+
+#[test]
+fn a_stored_library_that_is_too_costly_to_load_now_stays_callable() {
+    let (mut keyspace, library) = (keyspace(), costly_library("old", 60));
+    keyspace.set_cluster_version(version::CURRENT);
+    let refused = says(call(&mut keyspace, &["FUNCTION", "LOAD", &library]));
+    assert!(refused.ends_with("FUNCTION LOAD timeout"), "{refused}");
+    keyspace.set_cluster_version(7);
+    call(&mut keyspace, &["FUNCTION", "LOAD", &library]).unwrap();
+    keyspace.set_cluster_version(version::CURRENT);
+    assert_eq!(call(&mut keyspace, &["FCALL", "old", "0"]).unwrap(), Reply::Null);
+}
+
+#[test]
+fn the_libraries_of_one_restore_share_a_limit() {
+    let restore = |count: u32| {
+        let sources = Vec::from_iter((0..count).map(|n| costly_library(&format!("l{n}"), 45).into()));
+        let payload = crate::command::generic::function_payload::encode(sources.iter());
+        let args: [&[u8]; 3] = [b"FUNCTION", b"RESTORE", &payload];
+        run_in_entry(&mut keyspace(), Some(0), &args, 5, &mut ReadBudget::default())
+    };
+    assert_eq!(restore(20).unwrap(), Reply::OK);
+    assert!(says(restore(25)).ends_with("FUNCTION LOAD timeout"));
+}
+
 #[test]
 fn the_cluster_version_of_an_entry_decides_its_prices() {
     let mut keyspace = keyspace();

@@ -9,13 +9,16 @@ use adapter_api::error::{Outcome, Stop, StorageError};
 use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
-use script::{Api, Failed, Interpreter, Library, Limit, Limits, Script};
+use script::{Api, CostModel, Failed, Interpreter, Library, Limit, Limits, Script};
 
 /// The capacity of a worker's script cache.
 const MAX_CACHED: usize = 512;
 /// The size of a worker's library cache. Each library and function counts `OVERHEAD` bytes on top of the source.
 const LIBRARY_BYTES: u64 = 8 << 20;
 const OVERHEAD: usize = 128;
+
+/// The instructions for loading all libraries of one `FUNCTION RESTORE`.
+const MAX_LOAD_INSTRUCTIONS: u64 = 1_000_000_000;
 
 const LOAD_TIMEOUT: Stop = Stop::text("ERR Error registering functions: ERR FUNCTION LOAD timeout");
 
@@ -112,21 +115,46 @@ impl Worker {
         if let Some(library) = self.libraries.get(&hash) {
             return Ok(library.clone());
         }
-        let library = self.load(source()?, Api::Current)?;
+        // A library that was stored before cluster version 8 may exceed the limits at the current prices.
+        let source = source()?;
+        let library = match self.load(source.clone(), Api::Current, CostModel::Current) {
+            Err(Stop::Error(_)) => self.load(source, Api::Current, CostModel::Legacy),
+            loaded => loaded,
+        }?;
         self.libraries.insert(hash, library.clone());
         Ok(library)
     }
 
     /// Loads a library. The load limits are not configurable, so the result is the same on every node.
-    pub(super) fn load(&mut self, source: Bytes, newest: Api) -> Outcome<Library> {
+    pub(super) fn load(&mut self, source: Bytes, newest: Api, prices: CostModel) -> Outcome<Library> {
         #[cfg(test)]
         {
             self.loads += 1;
         }
-        match self.interpreter.load(source, newest) {
+        match self.interpreter.load(source, newest, prices) {
             Err(Failed::OverLimit(Limit::Instructions)) => Err(LOAD_TIMEOUT),
             loaded => self.settle(loaded),
         }
+    }
+
+    /// Loads the libraries of one command.
+    pub(super) fn load_all(
+        &mut self,
+        sources: Vec<Bytes>,
+        newest: Api,
+        prices: CostModel,
+    ) -> Outcome<Vec<Library>> {
+        let mut used = 0;
+        let load = |source| {
+            let library = self.load(source, newest, prices)?;
+            used += self.interpreter.instructions_used();
+            if used > MAX_LOAD_INSTRUCTIONS && prices == CostModel::Current {
+                Err(LOAD_TIMEOUT)
+            } else {
+                Ok(library)
+            }
+        };
+        sources.into_iter().map(load).collect()
     }
 }
 
