@@ -90,9 +90,9 @@ impl Prepared {
         for ((batch, admission), index) in self.run.batches.iter_mut().zip(&self.admissions).zip(indexes) {
             if voids.iter().any(|void| void.index == index) {
                 let numbers = admission.numbers(batch);
-                let is_voided = |position: u32| {
-                    voids.iter().any(|void| void.covers(index, batch, numbers[position as usize]))
-                };
+                let voided = voids.iter().map(|void| void.positions(index, batch, &numbers));
+                let voided: Vec<_> = voided.collect::<Result<_, _>>()?;
+                let is_voided = |position: u32| voided.iter().any(|range| range.contains(&position));
                 was_uploaded |= batch.upload().is_some();
                 *batch = batch.replace(is_voided, VOIDED)?;
             }

@@ -2,12 +2,17 @@
 
 use std::fmt;
 use std::num::{NonZeroU32, ParseIntError};
+use std::ops::Range;
 use std::str::FromStr;
 
-use adapter::Batch;
+use adapter::{Batch, StorageError};
 use serde::{Deserialize, Serialize};
 
 use crate::types::NodeId;
+
+/// Added to a command's number if the rest of its transaction is voided too. Decisions about entries before cluster
+/// version 8 lack it, because earlier releases apply those too.
+const WITH_TRANSACTION: u32 = 1 << 31;
 
 /// The decision that a logged command has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -16,7 +21,8 @@ pub struct Void {
     pub index: u64,
     /// The entry's random seed, which tells it from an entry of another history.
     pub seed: u64,
-    /// Its number in the entry, from 1, counting skipped retries. `None` stands for all commands.
+    /// Its number in the entry, from 1, counting skipped retries. `None` stands for all commands. The highest bit
+    /// includes the rest of its transaction.
     pub command: Option<NonZeroU32>,
 }
 
@@ -26,16 +32,36 @@ impl Void {
         Self { index, seed, command: NonZeroU32::new(command) }
     }
 
-    /// Whether this voids the command with this number in the entry at `index`.
-    pub fn covers(&self, index: u64, batch: &Batch, number: u32) -> bool {
-        (self.index, self.seed) == (index, batch.seed()) && self.command.is_none_or(|own| own.get() == number)
+    /// Also voids the rest of the command's transaction, if it is in one.
+    pub(crate) fn with_transaction(self) -> Self {
+        Self { command: self.command.map(|number| number | WITH_TRANSACTION), ..self }
+    }
+
+    /// The positions, from 0, of the voided commands in the entry at `index`. `numbers` has the number of each command.
+    pub fn positions(&self, index: u64, batch: &Batch, numbers: &[u32]) -> Result<Range<u32>, StorageError> {
+        if (self.index, self.seed) != (index, batch.seed()) {
+            return Ok(0..0);
+        }
+        let Some(command) = self.command.map(NonZeroU32::get) else { return Ok(0..batch.count()) };
+        let own = (0..).zip(numbers).find(|(_, number)| **number == command & !WITH_TRANSACTION);
+        let Some((own, _)) = own else { return Ok(0..0) };
+        let (mut commands, mut args, mut voided) = (batch.commands(), Vec::new(), own..own + 1);
+        let mut position = 0;
+        while command & WITH_TRANSACTION != 0 && commands.next_into(&mut args)? {
+            let so_far = position - commands.earlier_in_transaction().unwrap_or(0)..position + 1;
+            if so_far.contains(&own) {
+                voided = so_far;
+            }
+            position += 1;
+        }
+        Ok(voided)
     }
 }
 
 impl fmt::Display for Void {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.command {
-            Some(number) => write!(f, "{}:{number}", self.index),
+            Some(number) => write!(f, "{}:{}", self.index, number.get() & !WITH_TRANSACTION),
             None => write!(f, "{}:all", self.index),
         }
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use adapter::command::logged;
+use adapter::version::WITH_WHOLE_REFUSALS;
 use adapter::{Batch, durable_file};
 
 use crate::apply::crash::Crash;
@@ -62,15 +63,17 @@ impl Suspect {
                 return Err(format!("entry {} applies no command {number}", self.index));
             }
         };
-        Ok(Void::new(self.index, self.batch.seed(), number))
+        let void = Void::new(self.index, self.batch.seed(), number);
+        Ok(if self.batch.version() < WITH_WHOLE_REFUSALS { void } else { void.with_transaction() })
     }
 
     /// Writes the commands to void as RESP, each after a `SELECT`, and returns the file. Blocking.
     pub(super) fn save(&self, void: Void, data_dir: &Path) -> io::Result<PathBuf> {
         let (mut commands, mut args, mut out) = (self.batch.commands(), Vec::new(), Vec::new());
-        for number in &self.numbers {
+        let voided = void.positions(self.index, &self.batch, &self.numbers).map_err(io::Error::other)?;
+        for position in 0..voided.end {
             commands.next_into(&mut args).map_err(io::Error::other)?;
-            if void.covers(self.index, &self.batch, *number) {
+            if voided.contains(&position) {
                 put_command(&mut out, &[b"SELECT", commands.database().unwrap_or(0).to_string().as_bytes()]);
                 put_command(&mut out, logged::call(&args));
             }
@@ -102,7 +105,9 @@ fn put_command(out: &mut Vec<u8>, args: &[&[u8]]) {
 
 #[cfg(test)]
 mod tests {
-    use adapter::CommandBuffer;
+    use adapter::batch::Scope;
+    use adapter::usage::Usage;
+    use adapter::{CommandBuffer, version};
 
     use super::*;
 
@@ -151,5 +156,27 @@ mod tests {
         };
         assert_eq!(saved(Selection::Suspect), "*2 $6 SELECT $1 0 *3 $4 EVAL $4 body $1 0 ");
         assert_eq!(saved(Selection::All).matches("SELECT").count(), 4);
+    }
+
+    #[test]
+    fn a_command_is_voided_with_its_transaction_unless_an_earlier_release_may_apply_the_entry() {
+        // A pipeline of two commands, then transactions of three and of two. Command 3 was a skipped retry.
+        let groups = [(2, false), (3, true), (2, true)].map(|(count, is_transaction)| {
+            let mut group = CommandBuffer::default();
+            (0..count).for_each(|_| group.push(&[b"INCR", b"key"]));
+            group.in_scope(Scope { is_transaction, ..Scope::new(Usage::new(1, 2, 3)) })
+        });
+        let numbers = [1, 2, 4, 5, 6, 7, 8];
+        let voided = |version| {
+            let batch = Batch::new(0, 0, &groups).at_version(version);
+            let suspect = Suspect::new(Crash::default(), batch.clone(), numbers.to_vec()).unwrap();
+            numbers.map(|number| {
+                let void = suspect.select(Selection::Command(number.try_into().unwrap())).unwrap();
+                assert_eq!(void.to_string(), format!("0:{number}"));
+                void.positions(0, &batch, &numbers).unwrap()
+            })
+        };
+        assert_eq!(voided(version::CURRENT), [0..1, 1..2, 2..5, 2..5, 2..5, 5..7, 5..7]);
+        assert_eq!(voided(7), [0..1, 1..2, 2..3, 3..4, 4..5, 5..6, 6..7]);
     }
 }

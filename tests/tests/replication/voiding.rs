@@ -30,7 +30,7 @@ fn start(engines: &[Engine], victims: &[usize], settings: &[(&str, &str)]) -> Cl
     cluster
 }
 
-/// Sends a command between two harmless ones, in one entry, without waiting for the reply.
+/// Sends a command between two harmless ones, in one transaction, without waiting for the reply.
 fn plant(connection: &mut Connection, command: redis::Cmd) {
     let mut entry = redis::pipe();
     entry.atomic().add_command(words("INCR before")).add_command(command).add_command(words("INCR after"));
@@ -93,13 +93,13 @@ fn assert_fails(output: Output, reason: &str) {
     assert!(!output.status.success() && format!("{output:?}").contains(reason), "{reason}: {output:?}");
 }
 
-/// Checks that every node has applied the harmless commands once, and has this value at the planted command's key.
+/// Checks that every node has this value at the planted command's key, and has applied all of its transaction or nothing.
 fn assert_content(cluster: &Cluster, value: Option<&str>) {
     cluster.leader();
     for node in cluster.running() {
-        let read: (u64, Option<String>, u64) =
+        let read: (Option<u64>, Option<String>, Option<u64>) =
             ask(&mut cluster.connect(node), "MGET before hidden-key after").unwrap();
-        assert_eq!(read, (1, value.map(str::to_owned), 1));
+        assert_eq!(read, (value.and(Some(1)), value.map(str::to_owned), value.and(Some(1))));
     }
     cluster.assert_equal_digests();
 }
@@ -142,8 +142,8 @@ fn a_planted_fault_is_voided(engines: &[Engine], fault: &str, settings: &[(&str,
     assert_fails(ctl(&cluster, node, "void 999999"), "no reachable member is parked");
 
     let voided = json(ctl(&cluster, engines.len() - 1, &format!("--user operator void {position}")));
-    let saved =
-        [words("SELECT 0"), words(&format!("SET hidden-key {fault}"))].map(|call| call.get_packed_command());
+    let saved = ["INCR before", &format!("SET hidden-key {fault}"), "INCR after"]
+        .map(|call| [words("SELECT 0").get_packed_command(), words(call).get_packed_command()].concat());
     assert_eq!(std::fs::read(voided["path"].as_str().unwrap()).unwrap(), saved.concat());
     assert_content(&cluster, None);
     assert_fails(ctl(&cluster, node, &format!("void {position}")), "is voided already");
@@ -196,6 +196,8 @@ fn an_abort_in_a_chunked_write_is_voided_also_for_new_members_and_rebuilt_storag
     assert_content(&cluster, None);
 
     if cluster.nodes[0].engine.is_kiwi() {
+        // An empty Kiwi has nothing to lose.
+        let () = ask(&mut cluster.connect(0), "SET other value").unwrap();
         cluster.settle();
         let () = ask(&mut cluster.kiwi(0).connect(), "FLUSHALL").unwrap();
         cluster.wait_for_log(0, "the storage has been rebuilt");
@@ -269,7 +271,7 @@ fn an_absent_member_that_had_applied_it_and_the_archive_follow_the_decision() {
     let listed = run(&format!("archive log --backup-destination {destination}")).stdout;
     let listed = String::from_utf8(listed).unwrap();
     let marked: Vec<_> = listed.lines().filter(|line| line.ends_with("(voided)")).collect();
-    assert!(marked.len() == 1 && marked[0].starts_with(&position), "{listed}");
+    assert!(marked.len() == 3 && marked[1].starts_with(&position), "{listed}");
 }
 
 #[test]

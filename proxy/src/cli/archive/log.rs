@@ -44,6 +44,9 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
 
 fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8], voids: &[Void]) -> Result<(), Failure> {
     let contains = |arg: &&[u8]| arg.windows(wanted.len()).any(|part| part.eq_ignore_ascii_case(wanted));
+    let numbers = Vec::from_iter(1..=batch.count());
+    let voided: Result<Vec<_>, _> = voids.iter().map(|void| void.positions(index, batch, &numbers)).collect();
+    let voided = voided.map_err(Failure::because(format_args!("entry {index}")))?;
     let (mut commands, mut args, mut number) = (batch.commands(), Vec::new(), 0);
     while commands.next_into(&mut args).map_err(Failure::because(format_args!("entry {index}")))? {
         number += 1;
@@ -52,7 +55,7 @@ fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8], voids: &[Void])
         if database < MAX_DATABASES && (wanted.is_empty() || args.iter().any(contains)) {
             let shown: Vec<&[u8]> = args.iter().copied().map(without_password_hash).collect();
             let note =
-                if voids.iter().any(|void| void.covers(index, batch, number)) { " (voided)" } else { "" };
+                if voided.iter().any(|range| range.contains(&(number - 1))) { " (voided)" } else { "" };
             let begin = commands
                 .earlier_in_transaction()
                 .map(|earlier| format!(" (transaction {index}:{})", number - earlier));
