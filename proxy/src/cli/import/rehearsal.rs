@@ -11,6 +11,7 @@ use adapter::usage::Usage;
 use adapter::{Adapter, CommandBuffer, Position, Reply, Run, aof, version};
 use bytes::Bytes;
 use conf::ClusterConfig;
+use indicatif::HumanBytes;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -28,6 +29,7 @@ pub(super) struct Rehearsal {
     builder: Builder,
     cluster: Option<Client>,
     limits: Usage,
+    capacity: Option<u64>,
     storage: Arc<dyn Adapter>,
     runtime: Runtime,
     _directory: TempDir,
@@ -46,6 +48,7 @@ impl Rehearsal {
             builder: Builder::default(),
             cluster: target.map(|target| Client::new(target.cluster.clone())),
             limits: target.map(|target| target.limits).unwrap_or_default().command,
+            capacity: target.map(Target::capacity).transpose()?.flatten(),
             storage,
             runtime,
             _directory: directory,
@@ -58,7 +61,14 @@ impl Rehearsal {
     }
 
     pub(super) fn finish(mut self) -> Result<(), Failure> {
-        self.builder.finish().map_or(Ok(()), |(batch, _)| self.run(&batch))
+        self.builder.finish().map_or(Ok(()), |(batch, _)| self.run(&batch))?;
+        let bytes = self.storage.data_bytes();
+        match self.capacity.filter(|capacity| bytes > *capacity).map(HumanBytes) {
+            Some(most) => {
+                Err(Failure::Failed(format!("the data takes {}, but maxmemory is {most}", HumanBytes(bytes))))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Fails if the cluster would refuse one of these commands on sight. Their words are separated by spaces.

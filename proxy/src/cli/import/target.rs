@@ -89,6 +89,16 @@ impl Target {
         ask(&mut Client::new(self.cluster.clone()), &[vec!["DEL".into(), missing.into()]]).map(drop)
     }
 
+    /// The size of an embedded storage above which the cluster refuses writes. Another storage has another size.
+    pub(super) fn capacity(&self) -> Result<Option<u64>, Failure> {
+        let mut client = Client::new(self.cluster.clone());
+        let mut is = |name, value: &str| {
+            client.call(&["CONFIG", "GET", name]).map(|reply| reply.field(name).text() == value)
+        };
+        let is_known = is("storage.kind", "embedded")? && is("maxmemory-policy", "noeviction")?;
+        Ok(self.data_bytes.filter(|_| is_known))
+    }
+
     /// Only a warning, because the stored size cannot be known beforehand.
     pub(super) fn size_warning(&self, bytes: u64) -> Option<String> {
         let (most, bytes) = (HumanBytes(self.data_bytes.filter(|most| *most < bytes)?), HumanBytes(bytes));

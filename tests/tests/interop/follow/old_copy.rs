@@ -11,7 +11,7 @@ use tests::stock::{Flavor, Stock};
 use tests::{contents, engine};
 
 use super::replicaof::{follow, settled};
-use super::{assert_has, await_drained, await_state, data, info};
+use super::{await_drained, await_state, data, info};
 
 const KEYS: usize = 100;
 
@@ -64,7 +64,7 @@ fn the_old_data_outlasts_a_source_and_a_leader_that_die_during_a_snapshot() {
     cluster.launch_all();
     let mut node = cluster.client(cluster.leader());
     await_state(&mut node, "down");
-    assert_has(&node.ask("GET both"), &["-LOADING"]);
+    wait_for("a read to be refused", || node.ask("GET both").starts_with("-LOADING the dataset"));
     assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
     let assert_equal = |source: &Stock| {
         for port in cluster.ports() {

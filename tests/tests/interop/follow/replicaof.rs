@@ -7,7 +7,7 @@ use std::time::Duration;
 use tests::ask::{wait_for, wait_for_some};
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
-use tests::engine::Engine::{Embedded, StandIn};
+use tests::engine::Engine::{self, Embedded, StandIn};
 use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
@@ -371,8 +371,14 @@ fn a_primary_and_its_replica_are_not_followed_together() {
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn a_command_over_a_limit_stops_following_until_the_limit_is_raised() {
+    tests::engine::on_each(stop_at_a_limit_and_raise_it);
+}
+
+fn stop_at_a_limit_and_raise_it(engine: Engine) {
     let stock = Stock::start(Flavor::Redis7, &["--repl-diskless-sync-delay", "0"]);
-    let mut cluster = Cluster::start_with(&[Embedded], &[("limits.command_work", "100000")]);
+    let mut cluster = Cluster::prepare(&[engine], &[]);
+    cluster.nodes[0].set("limits.command_work", "100000");
+    cluster.form();
     cluster.wait_for_newest_version();
     let (mut node, mut source) = (cluster.client(0), stock.client());
     follow(&mut node, stock.port);
@@ -382,7 +388,7 @@ fn a_command_over_a_limit_stops_following_until_the_limit_is_raised() {
         let conditions = node.ask("RAFT.STATUS CONDITIONS");
         ["source-down", "SETRANGE", "limits.command_work"].iter().all(|part| conditions.contains(part))
     });
-    assert_eq!(settled(&mut node, "MGET n large"), r#"["1", nil]"#);
+    assert_eq!(settled(&mut node, "MGET n large"), r#"["1", null]"#);
 
     cluster.stop(0);
     cluster.nodes[0].set("limits.command_work", "1000000");

@@ -14,11 +14,13 @@ use super::{command_to, import};
 
 /// Enough for four transactions.
 const ROUNDS: usize = 800;
+const IMPORTING: &str = "-LOADING an import is not finished";
 
 /// The first reply that does not come from a change of the leader, or from a node that is starting.
 fn settled(cluster: &Cluster, index: usize, line: &str) -> String {
     let is_transient = |reply: &String| {
-        ["-TIMEOUT", "-CLUSTERDOWN", "-LOADING this node"].iter().any(|start| reply.starts_with(start))
+        ["-TIMEOUT", "-CLUSTERDOWN", "-LOADING"].iter().any(|code| reply.starts_with(code))
+            && !reply.starts_with(IMPORTING)
     };
     wait_for_some(line, || Some(cluster.client(index).ask(line)).filter(|reply| !is_transient(reply)))
 }
@@ -44,7 +46,7 @@ fn an_interrupted_import_is_loading_until_it_is_repeated_or_discarded() {
     for index in 0..3 {
         for line in ["GET counter", "DBSIZE", "SET k v", "FLUSHALL", "REPLICAOF 127.0.0.1 1"] {
             let reply = settled(&cluster, index, line);
-            assert!(reply.starts_with("-LOADING an import is not finished"), "{line}: {reply}");
+            assert!(reply.starts_with(IMPORTING), "{line}: {reply}");
         }
         let ready = http::get(cluster.http(index), "/readyz");
         assert!(ready.status == 503 && ready.body.contains("an import is not finished"), "{}", ready.body);

@@ -134,6 +134,12 @@ fn a_dry_run_finds_what_only_running_the_commands_shows() {
         assert!(ours.ask("GET good").starts_with("-LOADING"));
         ours.check(&[("RAFT.IMPORT DISCARD", "+OK"), ("DBSIZE", ":0")]);
     }
+    let values: Vec<_> = (0..2000).map(|number| format!("SET {number} {:0100x}", number * 7919)).collect();
+    fs::write(&file, aof(&values.iter().map(String::as_str).collect::<Vec<_>>())).unwrap();
+    run(ours, "CONFIG SET maxmemory 20kb");
+    refusal(import(&["--dry-run"]), "but maxmemory is 20.00 KiB");
+    run(ours, "CONFIG SET maxmemory 0");
+
     fs::write(&file, b"REDIS0003\0\x01k\x01v\xff").unwrap();
     run(ours, "RAFT.CLUSTER READONLY ON");
     for flags in [&[][..], &["--dry-run"], &["--overwrite"], &["--overwrite", "--dry-run"]] {
