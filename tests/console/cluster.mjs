@@ -149,6 +149,7 @@ describe('a cluster on Kiwi, with TLS and a client certificate', () => {
     await shoot(page, 'replace');
     await confirm(page, 'Add node');
     await shows(page.getByRole('dialog'), /Node 4 was added.*Node 3 is then removed/);
+    await shows(card(page, 'Summary'), /without nodes? [^.]*4$/);
     const command = await page.getByRole('dialog').locator('code').innerText();
     await run(program('raft-proxy'), ...command.replace('NEW_NODE', `127.0.0.1:${demo.node(4).port}`).split(' ').slice(1));
     await row(page, 3).waitFor({ state: 'detached' });
