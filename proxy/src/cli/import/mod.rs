@@ -1,9 +1,10 @@
 //! `raft-proxy import`: loads an RDB file, an AOF or an AOF directory into an empty cluster.
 //!
-//! The files ([`files`], [`unpack`]) are read twice as a sequence of commands ([`source`], [`selection`]). The first pass ([`survey`]) finds
-//! what is wrong with the files, and the second sends them in transactions ([`batch`]), each exactly once ([`sender`]), to a
-//! copy that no client sees until it is complete ([`staged`]). [`deadlines`] keeps keys from expiring while an AOF still
-//! refers to them. A dry run is a [`rehearsal`] of the second pass, and so is a pass before an [`overwrite`].
+//! The files ([`files`], [`unpack`]) are read twice as a sequence of commands ([`source`], [`selection`]). The first
+//! pass ([`survey`]) finds what is wrong with them. The second sends them in transactions ([`batch`]), each exactly once
+//! ([`sender`]), to a copy that no client sees until it is complete ([`staged`]). [`deadlines`] keeps keys from expiring
+//! while an AOF still refers to them. A dry run is a [`rehearsal`] of the second pass, which also precedes an
+//! [`overwrite`](mod@overwrite).
 
 mod batch;
 mod connection;
@@ -177,7 +178,7 @@ fn overwrite(source: &Source, target: &Target) -> Result<u64, Failure> {
     target.keys()
 }
 
-/// Fails where [`import`] or [`overwrite`] would.
+/// Fails where [`import`] or [`overwrite()`] would.
 fn rehearse(
     source: &Source,
     survey: &Survey,
