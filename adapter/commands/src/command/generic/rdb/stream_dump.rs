@@ -168,3 +168,35 @@ pub fn repack(payload: &[u8], has_short_back_lengths: bool) -> Outcome<Bytes> {
     body.extend_from_slice(reader.rest());
     Ok(seal(body))
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::version::WITH_WHOLE_STREAM_DUMPS;
+    use adapter_api::{KeyspaceMut, Reply};
+    use adapter_memory::MemoryKeyspace;
+
+    use crate::transcript::call;
+
+    #[test]
+    fn the_format_depends_on_the_stream_only_from_its_cluster_version_on() {
+        for (line, format) in [
+            ("XLEN s", (19, 10)),
+            (&*format!("XADD s * f {}", "x".repeat(16_378)), (19, 14)),
+            ("XADD s IDMP p a * f v", (26, 13)),
+            ("XNACK s g FAIL IDS 1 1", (27, 14)),
+        ] {
+            for (version, expected) in
+                [(WITH_WHOLE_STREAM_DUMPS, format), (WITH_WHOLE_STREAM_DUMPS - 1, (19, 10))]
+            {
+                let mut keyspace = MemoryKeyspace::new(1000);
+                keyspace.set_cluster_version(version);
+                for line in ["XADD s 1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", line]
+                {
+                    assert!(!call(&mut keyspace, line).is_error(), "{line:.40}");
+                }
+                let Reply::Bulk(payload) = call(&mut keyspace, "DUMP s") else { panic!("no payload") };
+                assert_eq!((payload[0], payload[payload.len() - super::FOOTER]), expected, "{line:.40}");
+            }
+        }
+    }
+}
