@@ -6,14 +6,14 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 use tests::ask::{ask, connect, wait_for};
-use tests::cluster::WAIT_TIMEOUT;
+use tests::engine::Engine;
 use tests::process::Process;
 use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 use tests::{contents, ports};
 
-use super::migrate::migrate;
+use super::migrate::{TIMEOUT, migrate};
 use super::{Migrate, assert_has, data};
 
 const FINAL: [&str; 4] = ["--replace", "--yes", "--writers-stopped", "--skip-unsupported"];
@@ -52,7 +52,7 @@ impl Kvrocks {
     fn migrate(&self, password: &str, to: &Solo, flags: &[&str], code: i32) -> String {
         let flags =
             [&["--source-password", password, "--replace", "--yes", "--writers-stopped"], flags].concat();
-        Migrate::start(self.port, &[to.port], &flags).finish(code, WAIT_TIMEOUT)
+        Migrate::start(self.port, &[to.port], &flags).finish(code, TIMEOUT)
     }
 }
 
@@ -101,7 +101,13 @@ fn a_redis_without_dump_is_copied_by_type() {
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn a_kvrocks_is_copied_by_type() {
-    let (solo, kvrocks) = (Solo::start(&[]), Kvrocks::start(""));
+    tests::engine::on_each(copy_kvrocks);
+}
+
+fn copy_kvrocks(engine: Engine) {
+    let (mut solo, kvrocks) = (Solo::prepare_on(engine, &[]), Kvrocks::start(""));
+    solo.launch();
+    solo.wait();
     let (mut source, mut node) = (kvrocks.client(), solo.client());
     add_edge_cases(&mut source);
     source.check(&[(r#"JSON.SET json $ {"a":[1,2.5,"x"]}"#, "+OK"), ("PFADD sketch a", ":1")]);

@@ -1,8 +1,10 @@
 //! `raft-proxy migrate` into a single node. The drill covers a cluster with faults.
 
+use std::time::Duration;
+
 use tests::ask::wait_for;
 use tests::certificates::Certificates;
-use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::raw::Client;
 use tests::solo::Solo;
@@ -11,10 +13,12 @@ use tests::{contents, ports};
 
 use super::{Migrate, READONLY, assert_has, data, info};
 
+/// A run that takes longer is taken to hang.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Runs `migrate` with a `--max-pause` that suits a slow machine, and returns its output.
 pub(super) fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
-    Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat())
-        .finish(code, WAIT_TIMEOUT)
+    Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat()).finish(code, TIMEOUT)
 }
 
 #[test]
@@ -159,8 +163,7 @@ fn a_source_is_migrated_over_tls_with_a_password() {
             "--yes --replace --max-pause 20s --source-user mover --source-password {password} \
              --source-cacert {ca} --source-cert {cert} --source-key {key}"
         );
-        Migrate::start(tls_port, &[solo.port], &flags.split(' ').collect::<Vec<_>>())
-            .finish(code, WAIT_TIMEOUT)
+        Migrate::start(tls_port, &[solo.port], &flags.split(' ').collect::<Vec<_>>()).finish(code, TIMEOUT)
     };
     assert_has(&run("wrong", 1), &["WRONGPASS"]);
     assert_has(&run("secret", 0), &["none differs", "writes paused for"]);
@@ -264,7 +267,7 @@ fn vector_writes_that_redis_does_not_replicate_arrive_by_the_cut_over() {
             ("DEBUG REPLICATE VSETATTR old e stray", "+OK"),
         ]);
         running.answer("y");
-        let output = running.finish(0, WAIT_TIMEOUT);
+        let output = running.finish(0, TIMEOUT);
         assert_has(&output, &["Copied again: \"old\""]);
         assert!(
             ["f", "q", "b", "r"].iter().all(|key| !output.contains(&format!("again: \"{key}\""))),
@@ -283,7 +286,7 @@ fn the_mode_of_a_standalone_source_is_kept_on_every_node() {
     let (mut cluster, stock) = (Cluster::start(&[Embedded; 3]), Stock::start(Flavor::Redis8, &[]));
     let run = |flag| {
         Migrate::start(stock.port, &cluster.ports(), &["--replace", "--max-pause", "60s", flag])
-            .finish(0, WAIT_TIMEOUT)
+            .finish(0, TIMEOUT)
     };
     run("--check");
     assert_eq!(cluster.client(0).info("redis_mode"), "cluster");
@@ -318,7 +321,7 @@ fn another_cluster_is_migrated_through_a_follower_while_it_takes_writes() {
             false
         }
     });
-    assert_has(&running.finish(0, WAIT_TIMEOUT), &["is raft-proxy", "method: PSYNC", "read-only off"]);
+    assert_has(&running.finish(0, TIMEOUT), &["is raft-proxy", "method: PSYNC", "read-only off"]);
     contents::assert_equal(from, new.port);
     assert_eq!(node.ask("XPENDING s g - + 9"), source.ask("XPENDING s g - + 9"));
     node.check(&[(add, &id), ("INCR n", &format!(":{}", acknowledged + 1))]);
