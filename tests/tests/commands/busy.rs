@@ -20,7 +20,7 @@ fn reads_probes_status_and_health_name_a_long_command() {
     let mut readers = [leader, follower].map(|node| cluster.client(node));
     let mut caller = cluster.client(leader);
     // The script runs for tens of seconds; the test does not wait for it.
-    caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
+    caller.send(&[b"EVAL", b"local sin = math.sin while true do sin(1e308) end", b"0"]);
     wait_for("one node to report that all are busy", || {
         let members = cluster.members(follower).unwrap_or_default();
         let busy = members.iter().filter_map(|member| member.node.as_ref()?.busy.duration());

@@ -201,7 +201,7 @@ fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
 fn a_command_that_is_long_on_every_node_causes_no_handover() {
     let (cluster, _disks) = three(Engine::Embedded, &[("limits.script_instructions", "1000000000")]);
     let mut caller = cluster.client(0);
-    caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
+    caller.send(&[b"EVAL", b"local sin = math.sin while true do sin(1e308) end", b"0"]);
     wait_for("all to be busy for long", || {
         let members = cluster.members(0).unwrap_or_default();
         let busy = members.iter().filter_map(|member| member.node.as_ref()?.busy.duration());
