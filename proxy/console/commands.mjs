@@ -17,7 +17,9 @@ export const fits = (commands) => new TextEncoder().encode(JSON.stringify(comman
  * @returns {Promise<{replies: any[], run_id: string}>}
  */
 export async function post(body) {
-  const answer = await request('POST', '/ui/commands', { body, isChange: body.confirmed === true });
+  // The browser resends a request whose connection breaks. By its id, the node runs it only once.
+  const id = body.confirmed ? Math.floor(Math.random() * Number.MAX_SAFE_INTEGER) : undefined;
+  const answer = await request('POST', '/ui/commands', { body: { ...body, id }, isChange: body.confirmed === true });
   if (body.confirmed && answer.replies.map(errorOf).includes(NOT_COMMITTED)) throw uncertain(NOT_COMMITTED);
   return answer;
 }

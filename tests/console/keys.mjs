@@ -214,6 +214,15 @@ function tests(demo) {
     await shows(page.getByRole('log'), /Not run after that failure.*may have been applied/);
     assert.equal(await redis('-n', '1', 'GET', 'lost'), '1');
     await shoot(page, 'lost-reply');
+
+    await page.unroute('**/ui/commands');
+    await enter(page, 'Command', 'INCR resent');
+    await page.getByRole('dialog').waitFor();
+    // As a browser does when a connection breaks.
+    await page.route('**/ui/commands', (route) => route.fetch().then(() => route.continue()));
+    await save(page, 'Run command');
+    await shows(page.getByRole('log').getByRole('article').first(), /INCR resent.*may have been applied/);
+    assert.equal(await redis('-n', '1', 'GET', 'resent'), '1');
   });
 
   it("filters without regard to case, and by Redis's option names", async () => {

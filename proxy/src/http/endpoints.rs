@@ -121,7 +121,7 @@ async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failur
         false => credentials::login(node, call).await?,
     };
     if endpoint.path == console::commands::PATH {
-        return console::commands::answer(node, call, &login).await;
+        return console::commands::answer(node, call, &login, &state.repeats).await;
     }
     if let Err(failure) = authorize(node, endpoint, call, &login) {
         audited::refused(node, call, &login, &failure).await;

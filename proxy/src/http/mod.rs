@@ -88,7 +88,13 @@ impl Http {
             // Idle connections can be evicted immediately, because HTTP clients reconnect.
             patience: Duration::ZERO,
         };
-        let state = State { config, registry, node: OnceLock::new(), timeline: Timeline::default() };
+        let state = State {
+            config,
+            registry,
+            node: OnceLock::new(),
+            timeline: Timeline::default(),
+            repeats: Default::default(),
+        };
         Arc::new(Self { state, tls, limits, opened: Notify::new() })
     }
 

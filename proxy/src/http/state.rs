@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use conf::Live;
 
+use super::console::repeats::Repeats;
 use super::timeline::Timeline;
 use crate::metrics::Registry;
 use crate::shared::Shared;
@@ -16,4 +17,6 @@ pub(super) struct State {
     pub(super) node: OnceLock<Arc<Shared>>,
     /// The cluster events that the node has observed.
     pub(super) timeline: Timeline,
+    /// The console's latest changes.
+    pub(super) repeats: Repeats,
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::io::AsyncReadExt;
 
 use super::effect::Effect;
+use super::repeats::Repeats;
 use super::text::printable;
 use crate::audit::{Event, Kind, Outcome};
 use crate::connection::in_process;
@@ -45,6 +46,8 @@ struct Body {
     dry_run: bool,
     /// The process that the commands are meant for. Another one gives the same ids to other clients.
     run_id: Option<String>,
+    /// A random number. A second request with the same one runs nothing.
+    id: Option<u64>,
 }
 
 struct Command<'a> {
@@ -56,6 +59,7 @@ pub(in crate::http) async fn answer(
     shared: &Arc<Shared>,
     call: &HttpRequest,
     login: &Login,
+    repeats: &Repeats,
 ) -> Result<HttpResponse, Failure> {
     let admitted = admit(shared, call, login);
     if let Err(failure) = &admitted {
@@ -67,6 +71,9 @@ pub(in crate::http) async fn answer(
     let commands = lines.iter_mut().map(|line| parse(line, is_confirmed)).collect::<Result<Vec<_>, _>>()?;
     if body.run_id.is_some_and(|run_id| run_id != shared.run_id) {
         return Err(Failure::new(StatusCode::GONE, "the node has restarted"));
+    }
+    if body.id.is_some_and(|id| repeats.note(id)) {
+        return Err(Failure::new(StatusCode::GATEWAY_TIMEOUT, "the reply was lost"));
     }
     if body.dry_run {
         let permits = |Command { args, .. }: &Command<'_>| {

@@ -6,6 +6,7 @@
 //! | [`commands`] | `/ui/commands`: runs commands as the request's user |
 //! | [`disk`] | the space that the data directory takes |
 //! | [`effect`] | which commands are refused or need confirmation |
+//! | [`repeats`] | requests that a browser has resent |
 //! | [`text`] | bytes as text |
 //! | [`view`] | `/ui/state`: what one user may see and do |
 
@@ -13,5 +14,6 @@ pub(super) mod assets;
 pub(super) mod commands;
 mod disk;
 mod effect;
+pub(super) mod repeats;
 mod text;
 pub(super) mod view;
