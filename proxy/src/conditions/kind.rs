@@ -22,6 +22,7 @@ pub(super) const DISKS_FULL: Kind = Kind("disks-full", CRITICAL, "docs/full-disk
 pub(super) const READ_ONLY: Kind = Kind("read-only", WARNING, "docs/from-redis.md");
 pub(super) const SOURCE_DOWN: Kind = Kind("source-down", WARNING, "docs/from-redis.md#replicaof");
 pub(super) const LOADING: Kind = Kind("loading", WARNING, "docs/kiwi-migration.md");
+pub(super) const IMPORTING: Kind = Kind("importing", WARNING, "docs/import.md#failures");
 pub(super) const NOT_REPLICATED: Kind = Kind("not-replicated", WARNING, "docs/kiwi-migration.md");
 pub(super) const DETACHED: Kind =
     Kind("detached", WARNING, "docs/kiwi-migration.md#go-back-to-a-single-kiwi");
@@ -37,7 +38,7 @@ pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/
 pub(super) const NOT_FINALIZED: Kind = Kind("not-finalized", INFO, "docs/upgrading.md#rolling-upgrade");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 20] = [
+pub(super) const ALL: [Kind; 21] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -48,6 +49,7 @@ pub(super) const ALL: [Kind; 20] = [
     SOURCE_DOWN,
     READ_ONLY,
     LOADING,
+    IMPORTING,
     NOT_REPLICATED,
     DETACHED,
     MEMBER_DOWN,

@@ -146,6 +146,9 @@ async fn of_adoption(shared: &Shared) -> Option<Condition> {
 /// The cluster has been closed to writes, or should have been.
 async fn of_detaching(shared: &Shared, members: &[MemberStatus]) -> Option<Condition> {
     let storage = shared.handle.adapter();
+    if follow::is_importing(storage).await {
+        return Some(kind::IMPORTING.with(follow::IMPORTING.trim_start_matches("LOADING ")));
+    }
     if follow::is_read_only(storage).await {
         let closed = "the cluster is closed to writes; `raft-proxy ctl read-only off` opens it";
         return follow::read(storage).await.ok()?.is_none().then(|| kind::READ_ONLY.with(closed));
