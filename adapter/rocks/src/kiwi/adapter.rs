@@ -494,8 +494,11 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn detach(&self, options: DetachOptions) -> Result<Detached, String> {
-        if let Some(reason) = self.state().trouble() {
-            return Err(reason.to_owned());
+        if let ConnectionState::Down(reason)
+        | ConnectionState::Refused(reason)
+        | ConnectionState::Lost(reason) = self.state()
+        {
+            return Err(reason);
         }
         let (answer, answered) = oneshot::channel();
         let request = DetachRequest::new(options, Arc::clone(&self.import.directory), answer);

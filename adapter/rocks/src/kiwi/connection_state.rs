@@ -10,7 +10,7 @@ use crate::embedded::offload::remote::ValueId;
 /// The state of the connection to Kiwi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConnectionState {
-    /// The first attempt to connect has not ended.
+    /// The first attempt to connect, or the first after an adoption, has not ended.
     Connecting(String),
     /// No usable connection.
     Down(String),

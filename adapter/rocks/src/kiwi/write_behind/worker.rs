@@ -149,7 +149,11 @@ impl Worker {
     /// Returns the number of Kiwi's instances.
     fn connect(&self) -> Result<u16, FlushError> {
         let store = self.index.store();
-        let adopted = if self.verify_ownership()? { self.snapshot_adopted(&store)? } else { None };
+        let mut adopted = None;
+        if self.verify_ownership()? {
+            self.connection.send_replace(ConnectionState::Connecting("it is being taken over".to_owned()));
+            adopted = self.snapshot_adopted(&store)?;
+        }
         let instances = self.runtime.block_on(compatibility::probe(&self.client))?;
         let up = ConnectionState::Up { instances };
         if self.connection.send_replace(up.clone()) != up {
