@@ -51,6 +51,7 @@ help:
 	@echo '  make test-plugin    Builds and tests the example storage outside the workspace.'
 	@echo '  make test-console   Tests the web console in Chromium. SCREENSHOTS=DIR.'
 	@echo '  make test-kiwi      Tests imports, exports, backups and faults on a real Kiwi. Needs KIWI_BIN=PATH and conda.'
+	@echo '  make test-moves     Moves data in and out by each route, and kills each process at each step. KIWI_BIN=PATH. Needs conda.'
 	@echo '  make test-versions  Exports to each minor version of Redis and Valkey. Needs conda.'
 	@echo '  make test-s3        Tests scheduled backups against SeaweedFS. Needs conda.'
 	@echo '  make dist-test      Installs and runs each package. Needs root.'
@@ -147,7 +148,7 @@ node: deps-test-all
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
 	  cp tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json; }
 
-# The Redis 8, Valkey 9 and Kvrocks that the tests start.
+# The Redis 6.2 and 8, Valkey 9 and Kvrocks that the tests start.
 .PHONY: servers
 servers:
 	@scripts/install-servers
@@ -269,6 +270,13 @@ drill: export ENGINES ?= embedded
 drill: build servers
 	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/release/raft-proxy \
 	  $(CARGO_OPTIMIZED) test --locked --workspace --test interop -- --include-ignored --nocapture follow::drill::
+
+# Every case of the moves of which `make test-all` runs a few. Kiwi is the stand-in, unless KIWI_BIN is set.
+.PHONY: test-moves
+test-moves: export MOVES ?= all
+test-moves: export MOVES_AT_ONCE ?= 6
+test-moves: servers deps-test-all
+	TEST_PROFILE=prove $(RUN_TESTS) --no-capture moves::data
 
 # Exports to, and replicates into, Debian's Redis and each other minor version on conda-forge. It needs conda.
 VERSIONS ?= redis-6.2 redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1

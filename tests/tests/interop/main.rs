@@ -1,4 +1,4 @@
-//! Tests against unmodified Redis 7, Redis 8 and Valkey 9 servers.
+//! Tests against unmodified Redis, Valkey and Kvrocks servers.
 
 mod bloom;
 mod commands;
@@ -12,4 +12,5 @@ mod follow;
 mod import;
 
 mod json;
+mod moves;
 mod vector_sets;
