@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use adapter::command::adoption::{self, State};
 use adapter::{Claim, LiveSource};
 use raft::Handle;
+use raft::health::MemberState;
 use raft::status::Role;
 use raft::types::NodeId;
 
@@ -19,6 +20,8 @@ use super::{Adoption, End, RESERVATION, has_keys, local_state, propose, state};
 
 /// The survey goes on without a member that has never answered after this long, so that a majority makes progress.
 const SILENCE: Duration = Duration::from_secs(2);
+/// The same for a member that is up, and may only be slow.
+const SILENCE_WHILE_UP: Duration = Duration::from_secs(10);
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -114,9 +117,13 @@ impl Survey {
         if !knows_members {
             return Ok(());
         }
-        let is_late = self.began.get_or_insert_with(Instant::now).elapsed() >= SILENCE;
+        let waited = self.began.get_or_insert_with(Instant::now).elapsed();
         self.reports.retain(|id, _| others.contains(id));
         self.reports.extend(adoption.reports(handle).await);
+        let mut up =
+            handle.health_view().members.into_iter().filter(|member| member.state == MemberState::Up);
+        let is_one_slow = up.any(|member| !self.reports.contains_key(&member.id));
+        let is_late = waited >= if is_one_slow { SILENCE_WHILE_UP } else { SILENCE };
         let route = judge(&self.reports, is_late || self.reports.len() > others.len());
         let surveyed = match route {
             Route::Source(node) if node == status.id => {
