@@ -67,6 +67,7 @@ fn placeholders(loaded: &Loaded) -> Result<(), ConfigError> {
         ("cluster.secret", &config.cluster.secret),
         ("cluster.other_secret", &config.cluster.other_secret),
         ("listen.password", &config.listen.password),
+        ("storage.password", &config.storage.password),
     ];
     for (name, value) in secrets {
         if PLACEHOLDERS.iter().any(|placeholder| value.starts_with(placeholder)) {

@@ -1,9 +1,10 @@
-# Three nodes, each a Kiwi and its sidecar, on one machine. Set the two images, the secret and the password, in the
-# environment or in a file named .env beside this one; `head -c 24 /dev/urandom | base64` generates the last two:
-#   KIWI_IMAGE=...        an image with /usr/local/bin/kiwi, bash and sleep
+# Three nodes, each a Kiwi and its sidecar, on one machine. Set the two images, the secret and the passwords, in the
+# environment or in a file named .env beside this one; `head -c 24 /dev/urandom | base64` generates the last three:
+#   KIWI_IMAGE=...        an image with /usr/local/bin/kiwi, grep and sleep
 #   RAFT_PROXY_IMAGE=...  the image that `make dist` builds, or another with raft-proxy on its PATH
 #   CLUSTER_SECRET=...    16 characters or more
 #   CLIENT_PASSWORD=...   required, because every client of a container is remote
+#   KIWI_PASSWORD=...     only for the sidecars, so that no client writes to a Kiwi directly
 # Clients: 127.0.0.1:6401, 6402, 6403.
 name: three-kiwi-nodes
 
@@ -21,8 +22,9 @@ x-kiwi: &kiwi
   restart: unless-stopped
   stop_signal: SIGINT
   ulimits: { nofile: 65536 }
+  # Looks for the listener on port 7379. A connection would count as a direct client.
   healthcheck:
-    test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7379 && printf 'PING\r\n' >&3 && head -c 5 <&3 | grep -q PONG"]
+    test: ["CMD", "grep", "-q", ":1CD3 00000000:0000 0A", "/proc/net/tcp"]
     interval: 5s
     timeout: 3s
     start_period: 30s
@@ -50,6 +52,7 @@ x-settings: &settings
   RAFT_PROXY_CLUSTER_SIZE: "3"
   RAFT_PROXY_STORAGE_KIND: kiwi
   RAFT_PROXY_STORAGE_ADDRESS: 127.0.0.1:7379
+  RAFT_PROXY_STORAGE_PASSWORD: ${KIWI_PASSWORD:?set KIWI_PASSWORD to a password for the Kiwis}
 
 # A sidecar depends on its Kiwi, so that it stops first and can still flush.
 services:
@@ -90,6 +93,7 @@ configs:
     content: |
       binding 127.0.0.1
       port 7379
+      requirepass ${KIWI_PASSWORD}
       data-dir /var/lib/kiwi/db
       log-dir /var/lib/kiwi/logs
       db-instance-num 3

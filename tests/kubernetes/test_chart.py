@@ -42,6 +42,7 @@ class Rendering(unittest.TestCase):
             ("config.cluster.size=5", "config.cluster.size is set by the chart"),
             ("config.listen.password=x", "use auth.existingSecret"),
             (",".join([*KIWI, "kiwi.config.binding=0.0.0.0"]), "kiwi.config.binding is set by the chart"),
+            (",".join([*KIWI, "config.storage.password=a#b"]), "Kiwi's password cannot contain"),
         ]:
             with self.subTest(value), self.assertRaises(RuntimeError) as refusal:
                 run("helm", "template", CHART, "--set", f"image.repository={PROXY_IMAGE},{value}")
@@ -227,10 +228,12 @@ class Installed(unittest.TestCase):
         with self.assertRaisesRegex(RuntimeError, "kiwi.enabled cannot change"):
             release.upgrade("kiwi.enabled=false")
 
-        writer = self.start_writer()
+        kiwi_password, writer = release.kubelet.secret(f"{NAME}-kiwi")["password"], self.start_writer()
         self.lose_volume(1, self.scale_up_down_and_up())
         writer.stop()
         for pod in release.kubelet.pods.values():
-            exists = ["ip", "netns", "exec", pod.network.name, "redis-cli", "-p", "7379", "EXISTS", *writer.keys]
+            local = ["ip", "netns", "exec", pod.network.name, "redis-cli", "-p", "7379"]
+            self.assertIn("NOAUTH", run(*local, "GET", "k"))
+            exists = [*local, "--no-auth-warning", "-a", kiwi_password, "EXISTS", *writer.keys]
             wait_for(f"every key on the Kiwi of {pod.name}", lambda: run(*exists).strip() == str(len(writer.keys)))  # noqa: B023
         self.finish(writer)

@@ -15,7 +15,7 @@ class Example(unittest.TestCase):
         self.addCleanup(temporary.cleanup)
         directory, file = Path(temporary.name), ROOT / "examples/three-kiwi-nodes/compose.yaml"
         env = {"KIWI_IMAGE": KIWI_IMAGE, "RAFT_PROXY_IMAGE": PROXY_IMAGE, "CLIENT_PASSWORD": password}
-        env["CLUSTER_SECRET"] = os.urandom(16).hex()
+        env |= {"CLUSTER_SECRET": os.urandom(16).hex(), "KIWI_PASSWORD": os.urandom(16).hex()}
         model = json.loads(run("docker-compose", "--file", file, "config", "--format", "json", env=env))
 
         names, services = Names(directory), model["services"]
@@ -43,10 +43,11 @@ class Example(unittest.TestCase):
         health = services["proxy1"]["healthcheck"]["test"][1:]
         wait_for("healthy sidecars", lambda: all(proxy.execute(health).returncode == 0 for proxy in proxies))
         wait_for("a write", lambda: redis(proxies[0].network.address, 6400, password, "SET", "k", "v") == "OK")
-        local = [
-            ["ip", "netns", "exec", proxy.network.name, "redis-cli", "-p", "7379", "GET", "k"] for proxy in proxies
-        ]
-        wait_for("the value on every Kiwi", lambda: all(run(*get).strip() == "v" for get in local))
+        local = [["ip", "netns", "exec", proxy.network.name, "redis-cli", "-p", "7379"] for proxy in proxies]
+        get = ["--no-auth-warning", "-a", env["KIWI_PASSWORD"], "GET", "k"]
+        wait_for("the value on every Kiwi", lambda: all(run(*cli, *get).strip() == "v" for cli in local))
+        self.assertIn("NOAUTH", run(*local[0], "GET", "k"))
+        run("ip", "netns", "exec", proxies[0].network.name, *services["kiwi1"]["healthcheck"]["test"][1:])
         for proxy in proxies:
             self.assertEqual(proxy.env["RAFT_PROXY_STORAGE_ADDRESS"], "127.0.0.1:7379")
             self.assertIn("Connection refused", redis(proxy.network.address, 7379, "", "PING"))

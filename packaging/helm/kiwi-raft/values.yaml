@@ -29,7 +29,8 @@ kiwi:
     tag: ""
     pullPolicy: IfNotPresent
   command: /usr/local/bin/kiwi
-  # Lines of kiwi.conf. The chart sets the address and the directories.
+  # Lines of kiwi.conf. The chart sets the address, the directories and the password, which is
+  # `config.storage.password` or else random.
   config:
     db-instance-num: 3
   resources:

@@ -174,7 +174,8 @@ fn the_examples_are_valid_once_their_placeholders_are_replaced() {
             assert!(text.contains("head -c 24 /dev/urandom | base64"), "{text}");
             let text = text
                 .replace("replace-me-with-32-random-letters", "q0+Z9/xK5hJYq1bq4p1oU3pQ0Yx2mC==")
-                .replace("replace-me-with-a-password-of-your-own", "kN3/+w==");
+                .replace("replace-me-with-a-password-of-your-own", "kN3/+w==")
+                .replace("replace-me-with-a-password-for-kiwi", "Zr8/+w");
             let path = own.path().join("cluster.conf");
             std::fs::write(&path, text).unwrap();
             std::fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();

@@ -52,7 +52,7 @@
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           resources: {{- toYaml .Values.kiwi.resources | nindent 12 }}
           volumeMounts:
-            - { name: config, mountPath: /etc/kiwi, readOnly: true }
+            - { name: kiwi-config, mountPath: /etc/kiwi, readOnly: true }
             # One volume for both, because neither's data is of use without the other's.
             - { name: data, mountPath: /var/lib/kiwi, subPath: kiwi }
       {{- end }}
@@ -75,6 +75,11 @@
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: cluster-secret } }
             - name: RAFT_PROXY_CLUSTER_OTHER_SECRET
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: other-secret, optional: true } }
+            {{- $storage := default dict .Values.config.storage }}
+            {{- if and .Values.kiwi.enabled (not $storage.password) (not $storage.password_file) }}
+            - name: RAFT_PROXY_STORAGE_PASSWORD
+              valueFrom: { secretKeyRef: { name: {{ $name }}-kiwi, key: password } }
+            {{- end }}
             {{- range $variable, $_ := include "kiwi-raft.secretOptions" . | fromJson }}
             - name: {{ $variable }}
               valueFrom: { secretKeyRef: { name: {{ $name }}-options, key: {{ $variable }} } }
@@ -113,6 +118,10 @@
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
+        {{- if .Values.kiwi.enabled }}
+        - name: kiwi-config
+          secret: { secretName: {{ $name }}-kiwi, defaultMode: 288 } # 0440
+        {{- end }}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: { secretName: {{ include "kiwi-raft.tlsSecret" . | quote }}, defaultMode: 288 } # 0440

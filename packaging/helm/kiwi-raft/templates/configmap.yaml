@@ -7,7 +7,3 @@ metadata:
 data:
   cluster.conf: |
     {{- include "kiwi-raft.clusterConf" (dict "root" . "size" .Values.replicaCount) | trim | nindent 4 }}
-  {{- if .Values.kiwi.enabled }}
-  kiwi.conf: |
-    {{- include "kiwi-raft.kiwiConf" . | trim | nindent 4 }}
-  {{- end }}
