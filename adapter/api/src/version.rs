@@ -24,13 +24,14 @@ pub const WITH_FOUNDING: u16 = 8;
 pub const WITH_KEPT_PLACES: u16 = 8;
 /// A scope can limit its replies to the memory that their node has reserved, and so can a forwarded read.
 pub const WITH_RESERVED_REPLIES: u16 = 8;
-/// Scripts can iterate over tables with objects as keys, and a large Lua heap counts as memory of the command.
+/// Scripts can iterate over tables with objects as keys, and are charged for all work inside Lua. A large Lua heap counts
+/// as memory of the command.
 pub const WITH_OBJECT_KEYS: u16 = 8;
 /// The picks of `SPOP` with a count are independent of each other.
 pub const WITH_INDEPENDENT_POPS: u16 = 8;
 /// A write is charged for the records and pages that it rewrites, whatever its command.
 pub const WITH_CHARGED_REWRITES: u16 = 8;
-/// A transaction that exceeds a limit is rolled back as a whole.
+/// A transaction is rolled back as a whole if it exceeds a limit, and voided as a whole.
 pub const WITH_WHOLE_REFUSALS: u16 = 8;
 /// A command is not charged memory for what it reads and discards.
 pub const WITH_FREE_DISCARDS: u16 = 8;
