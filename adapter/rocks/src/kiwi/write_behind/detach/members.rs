@@ -7,7 +7,7 @@ use adapter_api::keyspace::{Flow, Keyspace, Kind, Point};
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::task::JoinSet;
 
-use super::AT_ONCE;
+use super::{AT_ONCE, join_writes};
 use crate::kiwi::client::{Client, Request, RequestPacker, SAFE_ARGS, SAFE_BYTES, numbers};
 use crate::kiwi::import::fingerprint::{SMALL_SCORE, comparable_score};
 use crate::kiwi::write_behind::Worker;
@@ -38,19 +38,19 @@ impl Worker {
     /// Makes the scores of these sorted sets exact. Kiwi has ignored every change below 2.2e-16.
     pub(super) fn correct_scores(&self, keyspace: &dyn Keyspace, keys: &[Vec<u8>]) -> Result<(), FlushError> {
         let mut running = JoinSet::new();
-        let join = |running: &mut JoinSet<Result<(), FlushError>>| {
-            self.runtime.block_on(std::mem::take(running).join_all()).into_iter().collect::<Result<(), _>>()
-        };
         for key in keys {
             self.all_batches(keyspace, Kind::SortedSet, key, |mut members| {
                 members.retain(|(_, score)| score.abs() < SMALL_SCORE);
                 if !members.is_empty() {
                     running.spawn_on(correct(Arc::clone(&self.client), key.clone(), members), &self.runtime);
                 }
-                if running.len() == AT_ONCE { join(&mut running) } else { Ok(()) }.map(|()| true)
+                if running.len() == AT_ONCE {
+                    self.runtime.block_on(join_writes(std::mem::take(&mut running)))?;
+                }
+                Ok(true)
             })?;
         }
-        join(&mut running)
+        self.runtime.block_on(join_writes(running))
     }
 
     /// Passes the members of a key to `check`, as many as fit into a request, until that returns false.

@@ -20,6 +20,7 @@ use adapter_api::{DETACHED, DetachOptions, Detached, Keyspace, Snapshot, failpoi
 use bytes::Bytes;
 use inventory::Inventory;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use super::error::FlushError;
 use super::send::Job;
@@ -275,6 +276,14 @@ impl Worker {
         store.set_worker_state(&state)?;
         Ok(verified.summary)
     }
+}
+
+/// Waits for all writes. An error after which a request may still take effect takes precedence.
+async fn join_writes(writes: JoinSet<Result<(), FlushError>>) -> Result<(), FlushError> {
+    let errors = writes.join_all().await.into_iter().filter_map(Result::err);
+    errors
+        .max_by_key(|error| matches!(error, FlushError::Request(failure) if failure.is_unsettled()))
+        .map_or(Ok(()), Err)
 }
 
 /// Whether Kiwi has been sent everything, except for the removal of what has expired.

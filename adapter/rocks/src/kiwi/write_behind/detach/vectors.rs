@@ -7,9 +7,8 @@ use adapter_api::keyspace::{Flow, Keyspace};
 use adapter_commands::command::vector::records::Record;
 use adapter_commands::command::vector::{math, visit_all};
 use redis_protocol::resp2::types::BytesFrame;
-use tokio::task::JoinSet;
 
-use super::AT_ONCE;
+use super::{AT_ONCE, join_writes};
 use crate::kiwi::client::{Request, numbers};
 use crate::kiwi::write_behind::Worker;
 use crate::kiwi::write_behind::error::FlushError;
@@ -83,12 +82,7 @@ impl Worker {
                 if is_stored { Ok(()) } else { Err(incomplete(&key)) }
             }
         };
-        let writing = async { elements.into_iter().map(write).collect::<JoinSet<_>>().join_all().await };
-        // An error after which a request may still take effect takes precedence.
-        let errors = self.runtime.block_on(writing).into_iter().filter_map(Result::err);
-        errors
-            .max_by_key(|error| matches!(error, FlushError::Request(failure) if failure.is_unsettled()))
-            .map_or(Ok(()), Err)
+        self.runtime.block_on(async { join_writes(elements.into_iter().map(write).collect()).await })
     }
 }
 
