@@ -33,6 +33,7 @@ use self::sender::Writers;
 use self::source::Source;
 pub(super) use self::staged::Import;
 use self::survey::Survey;
+pub(super) use self::survey::run_on_no_data;
 use self::target::Target;
 use super::client::Login;
 use super::failure::Failure;

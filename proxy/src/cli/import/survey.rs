@@ -33,13 +33,13 @@ impl Survey {
             let rejected = |why: String| origin.failure(format!("{}: {why}", describe(&args)));
             check_limits(spec, database, &args, &keys, limits).map_err(rejected)?;
             if has_content_to_check(spec, &args) {
-                rehearse(&args).map_err(rejected)?;
+                run_on_no_data(&args).map_err(rejected)?;
             } else if origin.is_logged()
                 && is_cheap(spec)
                 && rehearsed.insert((spec.name, args.len().min(16)))
             {
                 // Finds unknown options. Other errors may be due to the missing data.
-                rehearse(&args)
+                run_on_no_data(&args)
                     .or_else(|why| if why.contains("syntax") { Err(why) } else { Ok(()) })
                     .map_err(rejected)?;
             }
@@ -126,6 +126,6 @@ fn is_cheap(spec: &Spec) -> bool {
 }
 
 /// Runs a command on an empty keyspace in memory.
-fn rehearse(args: &[&[u8]]) -> Result<(), String> {
+pub(in crate::cli) fn run_on_no_data(args: &[&[u8]]) -> Result<(), String> {
     command::write(&mut MemoryKeyspace::new(1), args, 0).map(drop).map_err(text)
 }

@@ -10,7 +10,7 @@ use super::fence::Fence;
 use super::server::{Info, Server};
 use super::{Migration, dialect, kvrocks, replication, sources};
 use crate::cli::Failure;
-use crate::cli::import::Import;
+use crate::cli::import::{Import, run_on_no_data};
 use crate::resp::client::Value;
 
 /// Modules that are built in, or whose type exists here.
@@ -303,6 +303,11 @@ fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure>
     let libraries = servers.iter_mut().map(Server::libraries).collect::<Result<Vec<_>, _>>()?;
     if libraries.iter().any(|own| *own != libraries[0]) {
         report.fail("functions", "the primaries have different libraries; load the same into all of them");
+    }
+    for (name, code) in libraries[0].iter().flatten() {
+        if let Err(why) = run_on_no_data(&[b"FUNCTION", b"LOAD", code]) {
+            report.fail("functions", format!("library {name:?} does not load here: {why}"));
+        }
     }
     // Each reading of the source lies between two of the target, however slow the network is.
     let before = clock_ms(&mut migration.target)?;

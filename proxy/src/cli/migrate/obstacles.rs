@@ -34,7 +34,14 @@ pub(super) fn find(
     let kinds: Vec<String> = source.checked(&types, |_| false)?.iter().map(Value::text).collect();
     let read = |(key, kind): (&Bytes, &String)| match &**kind {
         "ReJSON-RL" => Some(keyed("JSON.GET", key, &[])),
-        "stream" if is_by_type => Some(vec!["XINFO".into(), "STREAM".into(), key.clone()]),
+        "stream" if is_by_type => Some(vec![
+            "XINFO".into(),
+            "STREAM".into(),
+            key.clone(),
+            "FULL".into(),
+            "COUNT".into(),
+            "1".into(),
+        ]),
         "bitmap" if is_order_unknown => Some(kvrocks::metadata(key)),
         _ => None,
     };
@@ -56,6 +63,15 @@ pub(super) fn find(
         }),
         ("stream", Some(stream)) if stream.field("iids-tracked").integer() > Some(0) => {
             Some(skippable("has idempotent producers, which only DUMP can read".to_owned()))
+        }
+        ("stream", Some(stream))
+            if stream
+                .field("groups")
+                .items()
+                .iter()
+                .any(|group| group.field("nacked-count").integer() > Some(1)) =>
+        {
+            Some(skippable("has entries that XNACK has released, whose order only DUMP can read".to_owned()))
         }
         // A key that has gone has no metadata.
         ("bitmap", Some(metadata)) if !metadata.items().is_empty() => {

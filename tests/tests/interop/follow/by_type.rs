@@ -87,7 +87,15 @@ fn a_redis_without_dump_is_copied_by_type() {
     source.check(&[("VADD vectors VALUES 1 1 e", ":1"), ("ACL SETUSER default -psync -sync -dump", "+OK")]);
     source.check(&[("XGROUP CREATE once g 0 MKSTREAM", "+OK"), ("XCFGSET once IDMP-DURATION 86400", "+OK")]);
     assert!(source.ask("XADD once IDMP producer message * f v").starts_with('"'));
+    source.check(&[("XADD released 1 f v", r#""1-0""#), ("XADD released 2 f v", r#""2-0""#)]);
+    source.check(&[("XGROUP CREATE released g 0", "+OK"), ("XNACK released g FAIL IDS 2 2 1 FORCE", ":2")]);
+    // Only the source's version gives the function a valid name.
+    let library = b"#!lua name=picky\nredis.register_function(redis.REDIS_VERSION_NUM >= 0x80800 and 'picky' or '', function() end)";
+    source.call_ok(&[b"FUNCTION", b"LOAD", library]);
     let refused = migrate(&stock, &solo, &["--replace", "--check"], 1);
+    assert_has(&refused, &["FAILED   functions: library \"picky\" does not load here"]);
+    source.check(&[("FUNCTION DELETE picky", "+OK")]);
+    assert_has(&refused, &["key \"released\" of database 0 has entries that XNACK has released"]);
     assert_has(&refused, &["the commands of each type", "FAILED   keys: key \"vectors\"", "ok       mode"]);
     assert_has(&refused, &["key \"once\" of database 0 has idempotent producers"]);
     assert_has(&migrate(&stock, &solo, &FINAL, 0), &["Skipped: key \"vectors\"", "none differs"]);
