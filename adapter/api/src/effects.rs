@@ -45,6 +45,7 @@ pub struct Encoded {
     field_commands: Vec<(usize, usize)>,
     /// A bit for the code of each noted type.
     kinds: u32,
+    has_stream_state: bool,
 }
 
 impl Encoded {
@@ -56,6 +57,11 @@ impl Encoded {
     /// The types that were passed to [`Effects::note_kind`].
     pub fn kinds(&self) -> impl Iterator<Item = Kind> {
         Kind::all().filter(|kind| self.kinds & 1 << kind.code() != 0)
+    }
+
+    /// Whether [`Effects::note_stream_state`] was called.
+    pub fn has_stream_state(&self) -> bool {
+        self.has_stream_state
     }
 
     /// How many commands set or clear a field's deadline.
@@ -98,6 +104,7 @@ pub(crate) struct EffectsMark(usize, usize, State);
 struct State {
     /// A bit for the code of each noted type.
     kinds: u32,
+    has_stream_state: bool,
     database: Option<u8>,
     needs_multi: bool,
     gap: Option<Gap>,
@@ -220,6 +227,7 @@ impl Effects {
         self.bytes.append(&mut other.bytes);
         self.state.database = other.state.database;
         self.state.kinds |= other.state.kinds;
+        self.state.has_stream_state |= other.state.has_stream_state;
     }
 
     /// Ends the transaction, if a command has begun one.
@@ -240,6 +248,11 @@ impl Effects {
         self.state.kinds |= 1 << kind.code();
     }
 
+    /// Notes that a command writes a stream's idempotent producers or released entries, which only Redis 8 has.
+    pub fn note_stream_state(&mut self) {
+        self.state.has_stream_state = true;
+    }
+
     /// Rolls back to the savepoint set by `mark`.
     pub(crate) fn undo(&mut self, EffectsMark(bytes, field_commands, state): EffectsMark) {
         self.open = OpenCommand::default();
@@ -257,6 +270,7 @@ impl Effects {
             bytes: self.bytes.into(),
             field_commands: self.field_commands,
             kinds: self.state.kinds,
+            has_stream_state: self.state.has_stream_state,
         };
         self.state.gap.map_or(Ok(encoded), Err)
     }

@@ -7,6 +7,7 @@ use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use adapter::export::BackLengths::{self, Long, Short};
+use adapter::export::StreamFormat::{self, Redis70, Redis86, Redis88};
 use adapter::export::{Plan, Scope, Summary, Target};
 use clap::{ArgMatches, Command, value_parser};
 
@@ -18,19 +19,19 @@ use crate::backup::encryption::Passphrase;
 const BUFFER: usize = 256 * 1024;
 /// The values of `--for`. Redis before 8.8 refuses a file with short back lengths by its version number, but the two
 /// versions of Valkey 9 share theirs.
-const SERVERS: [(&str, Target, Option<BackLengths>); 12] = [
-    ("redis-8", Target::Redis8, Some(Short)),
-    ("redis-6.2", Target::Redis62, Some(Long)),
-    ("redis-7.0", Target::Redis70, Some(Long)),
-    ("redis-7.4", Target::Redis74, Some(Long)),
-    ("redis-8.0", Target::Redis8, Some(Long)),
-    ("redis-8.2", Target::Redis8, Some(Long)),
-    ("redis-8.4", Target::Redis8, Some(Long)),
-    ("redis-8.6", Target::Redis8, Some(Long)),
-    ("redis-8.8", Target::Redis8, Some(Short)),
-    ("valkey-9", Target::Valkey9, None),
-    ("valkey-9.0", Target::Valkey9, Some(Long)),
-    ("valkey-9.1", Target::Valkey9, Some(Short)),
+const SERVERS: [(&str, Target, Option<BackLengths>, StreamFormat); 12] = [
+    ("redis-8", Target::Redis8, Some(Short), Redis88),
+    ("redis-6.2", Target::Redis62, Some(Long), Redis70),
+    ("redis-7.0", Target::Redis70, Some(Long), Redis70),
+    ("redis-7.4", Target::Redis74, Some(Long), Redis70),
+    ("redis-8.0", Target::Redis8, Some(Long), Redis70),
+    ("redis-8.2", Target::Redis8, Some(Long), Redis70),
+    ("redis-8.4", Target::Redis8, Some(Long), Redis70),
+    ("redis-8.6", Target::Redis8, Some(Long), Redis86),
+    ("redis-8.8", Target::Redis8, Some(Short), Redis88),
+    ("valkey-9", Target::Valkey9, None, Redis70),
+    ("valkey-9.0", Target::Valkey9, Some(Long), Redis70),
+    ("valkey-9.1", Target::Valkey9, Some(Short), Redis70),
 ];
 
 pub(super) fn command() -> Command {
@@ -56,6 +57,10 @@ pub(super) fn command() -> Command {
             "drop-field-ttls",
             "With --for redis-7.0 or older, export hash fields without their expiry times",
         ))
+        .arg(switch(
+            "drop-stream-state",
+            "Export streams without the idempotent ids and XNACK releases that the server cannot store",
+        ))
         .arg(switch("force", "Replace FILE if it exists"))
         .arg(switch("without-quorum", "If the node has no quorum, export what it has"))
         .arg(json())
@@ -65,7 +70,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     private::keep();
     let path = args.get_one::<PathBuf>("file").map_or(Path::new("-"), PathBuf::as_path);
     let given = args.get_one::<String>("for").map(String::as_str);
-    let (server, target, back_lengths) =
+    let (server, target, back_lengths, newest) =
         SERVERS.into_iter().find(|(name, ..)| Some(*name) == given).unwrap_or(SERVERS[0]);
     let (force, drops) = (args.get_flag("force"), args.get_flag("drop-field-ttls"));
     let is_piped = path.as_os_str() == "-";
@@ -85,9 +90,20 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let mut file = if is_piped { None } else { Some(backup::make_unfinished(path)?) };
     let directory = if is_piped { std::env::temp_dir() } else { backup::directory(path).to_owned() };
     let source = Source::new(args, &directory)?;
-    let plan = source.read("checking", |snapshot| {
+    let mut plan = source.read("checking", |snapshot| {
         Plan::with_back_lengths(snapshot, target, Scope::Live, back_lengths.unwrap_or(Short))
     })?;
+    if !args.get_flag("drop-stream-state") {
+        plan.check_streams(server, newest).map_err(|error| {
+            Failure::Failed(format!(
+                "{error}; use --for redis-8.8, or add --drop-stream-state to leave them out"
+            ))
+        })?;
+    }
+    let format = plan.needed_stream_format().min(newest);
+    if format > Redis70 {
+        plan = source.read("checking", |snapshot| plan.revise(snapshot, format, false))?;
+    }
     let server = match (plan.summary().version_specific_streams, target, back_lengths) {
         (count @ 1.., _, None) => {
             return Err(Failure::Failed(format!(
@@ -95,6 +111,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             )));
         }
         (1.., Target::Redis8, Some(Short)) => "redis-8.8",
+        _ if format == Redis88 => "redis-8.8",
+        _ if format == Redis86 => "redis-8.6",
         _ => server,
     };
     let field_ttls = plan.summary().field_ttls;
@@ -167,9 +185,11 @@ fn warn(summary: &Summary, drops: bool) {
     if drops && summary.field_ttls > 0 {
         eprintln!("Warning: {} hash fields were exported without their expiry times.", summary.field_ttls);
     }
-    if summary.idempotent_streams > 0 {
-        let streams = summary.idempotent_streams;
-        eprintln!("Warning: {streams} streams were exported without their idempotence settings and ids.");
+    if summary.incomplete_streams > 0 {
+        let streams = summary.incomplete_streams;
+        eprintln!(
+            "Warning: {streams} streams were exported without idempotent ids, their settings or releases."
+        );
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use adapter::command::stream::idempotence::Tracker;
 use adapter::export::{Error, Target};
 use adapter::keyspace::Kind;
 use adapter::{Adapter, Reply};
@@ -13,10 +14,19 @@ use tokio::time::Instant;
 /// A refusal is reported for this long after the last attempt.
 const REPORTED: Duration = Duration::from_secs(15);
 
+/// What a replica cannot store.
+#[derive(Clone)]
+enum Obstacle {
+    Functions,
+    /// The type of a key in this database.
+    Type(u8),
+    /// The state of this stream.
+    Stream(u8, Bytes),
+}
+
 #[derive(Clone)]
 struct Refusal {
-    /// The database with a key of an unsupported type; none for functions.
-    database: Option<u8>,
+    obstacle: Obstacle,
     /// The cursor of the page on which such a key was seen last.
     cursor: Bytes,
     attempted: Instant,
@@ -31,16 +41,24 @@ pub(crate) struct Refusals(Mutex<BTreeMap<&'static str, Refusal>>);
 impl Refusals {
     /// Remembers why a synchronization has failed, if the next one would too.
     pub(crate) fn note(&self, target: Target, error: &Error) {
-        let (database, cause) = match error {
-            Error::UnsupportedType { kind, database, target, .. } => {
-                (Some(*database), format!("database {database} has {kind}, which {target} cannot store"))
-            }
-            Error::Functions => (None, error.to_string()),
+        let (obstacle, cause) = match error {
+            Error::UnsupportedType { kind, database, target, .. } => (
+                Obstacle::Type(*database),
+                format!("database {database} has {kind}, which {target} cannot store"),
+            ),
+            Error::UnsupportedStream { needs, key, database, target } => (
+                Obstacle::Stream(*database, key.clone().into()),
+                format!(
+                    "a stream of database {database} has {}, which {target} cannot store",
+                    needs.addition()
+                ),
+            ),
+            Error::Functions => (Obstacle::Functions, error.to_string()),
             _ => return,
         };
         self.lock().insert(
             target.name(),
-            Refusal { database, cursor: "0".into(), attempted: Instant::now(), cause },
+            Refusal { obstacle, cursor: "0".into(), attempted: Instant::now(), cause },
         );
     }
 
@@ -48,9 +66,20 @@ impl Refusals {
     pub(super) async fn check(&self, target: Target, storage: &dyn Adapter) -> Option<String> {
         let mut refusal = self.lock().get(target.name())?.clone();
         loop {
-            let (is_found, next) = match refusal.database {
-                Some(database) => search_page(storage, target, database, &refusal.cursor).await,
-                None => {
+            let (is_found, next) = match &refusal.obstacle {
+                Obstacle::Type(database) => search_page(storage, target, *database, &refusal.cursor).await,
+                Obstacle::Stream(database, key) => {
+                    let info = vec![
+                        "xinfo".into(),
+                        "stream".into(),
+                        key.clone(),
+                        "full".into(),
+                        "count".into(),
+                        "1".into(),
+                    ];
+                    (shows_stream_state(&storage.read(*database, info, 0).await.reply), None)
+                }
+                Obstacle::Functions => {
                     (has_items(&storage.read(0, vec!["function".into(), "list".into()], 0).await.reply), None)
                 }
             };
@@ -84,6 +113,27 @@ impl Refusals {
 
 fn has_items(reply: &Reply) -> bool {
     matches!(reply, Reply::Array(items) if !items.is_empty())
+}
+
+/// Whether a reply of `XINFO STREAM … FULL` shows idempotent ids, their settings or released entries.
+fn shows_stream_state(info: &Reply) -> bool {
+    let usual = Tracker::default();
+    let usual = [
+        ("idmp-duration", usual.duration),
+        ("idmp-maxsize", usual.max_size),
+        ("iids-tracked", 0),
+        ("nacked-count", 0),
+    ];
+    match info {
+        Reply::Array(items) => items.iter().any(shows_stream_state),
+        Reply::Map(fields) => fields.iter().any(|field| match field {
+            (Reply::Bulk(name), Reply::Integer(value)) => {
+                usual.iter().any(|(known, usual)| name == known && value.unsigned_abs() != *usual)
+            }
+            (_, value) => shows_stream_state(value),
+        }),
+        _ => false,
+    }
 }
 
 /// Whether a page of keys has one that the target cannot store, and otherwise the next cursor.

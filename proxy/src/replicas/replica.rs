@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use adapter::effects::{Encoded, Gap};
-use adapter::export::{Target, redis_6};
+use adapter::export::{StreamFormat, Target, redis_6};
 use bytes::Bytes;
 use conf::Live;
 
@@ -115,9 +115,7 @@ impl Replica {
         let is_gone = self.is_closed() || self.client.directive() == Directive::Close;
         match effects {
             // It would discard the whole transaction. The next full synchronization names the key.
-            Ok(effects) if effects.kinds().any(|kind| !self.target.supports(kind)) => {
-                state.gap = Some(Gap::Inexpressible)
-            }
+            Ok(effects) if !self.can_store(&effects) => state.gap = Some(Gap::Inexpressible),
             Ok(effects) if is_gone && state.queued_bytes + effects.bytes().len() > self.backlog_limit() => {
                 state.gap = Some(Gap::TooLarge)
             }
@@ -133,6 +131,11 @@ impl Replica {
         if state.queue.len() == 1 || state.gap.is_some() {
             self.client.nudge();
         }
+    }
+
+    fn can_store(&self, effects: &Encoded) -> bool {
+        effects.kinds().all(|kind| self.target.supports(kind))
+            && (!effects.has_stream_state() || self.target.stream_format() > StreamFormat::Redis70)
     }
 
     /// Why the replica needs a new full synchronization, if it does.

@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Read, Write};
 use std::time::Duration;
 
 use adapter::effects::Encoded;
-use adapter::export::{self, Plan, Scope, Target};
+use adapter::export::{self, Plan, Scope, StreamFormat, Target};
 use bytes::{Buf, Bytes};
 use raft::backup::{Backups, MAX_BACKUP_CHUNK_BYTES, StartedBackup, TakeError};
 use tokio::sync::mpsc;
@@ -86,8 +86,10 @@ impl Source {
     ) -> Result<(), Error> {
         let mut plan = self.pass(move |input| Plan::new(input, target, scope)).await?;
         let defers_streams = is_followed && plan.summary().version_specific_streams > 0;
-        if defers_streams {
-            plan = self.pass(|input| plan.defer_streams(input)).await?;
+        plan.check_streams(target.name(), target.stream_format())?;
+        let format = plan.needed_stream_format();
+        if defers_streams || format > StreamFormat::Redis70 {
+            plan = self.pass(move |input| plan.revise(input, format, defers_streams)).await?;
         }
         let output = Output(parts.clone());
         let write = move |input| {

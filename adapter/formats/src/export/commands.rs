@@ -36,7 +36,7 @@ impl Plan {
         })
     }
 
-    /// Produces the commands that add the entries which [`Self::defer_streams`] has left out.
+    /// Produces the commands that add the entries which [`Self::revise`] has left out.
     pub fn stream_entries(
         &self,
         snapshot: impl Read,

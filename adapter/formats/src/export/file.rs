@@ -165,6 +165,9 @@ impl<'a> Pass<'a> {
             self.out.put(&value.take(shape))?;
         }
         self.found.specific.extend(value.is_version_specific().then(owned));
+        if let Some(format) = value.needed_stream_format() {
+            self.found.needed.entry(format).or_insert_with(owned);
+        }
         let Some(shape) = value.finish(&mut self.found.summary)? else { return Ok(()) };
         match planned {
             None => self.begin_key(place, head, &value, shape)?,

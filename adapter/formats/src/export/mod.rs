@@ -10,16 +10,17 @@ mod file;
 pub mod redis_6;
 mod value;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::keyspace::Kind;
 use adapter_api::snapshot::Header;
+pub use adapter_commands::command::generic::rdb::stream_encoder::StreamFormat;
 use file::Pass;
 use value::Shape;
 
-/// The server that a file is for. It matters only for field deadlines, module types, and stream fields of three exact lengths.
+/// The server that a file is for. It matters only for field deadlines, module types, and some streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Redis 7.0 or 7.2, or Valkey 7 or 8. The file has no field deadlines.
@@ -55,6 +56,15 @@ impl Target {
     /// Whether the server supports hash field expiry.
     pub fn has_field_deadlines(self) -> bool {
         !matches!(self, Self::Redis62 | Self::Redis70)
+    }
+
+    /// The newest format of streams that the newest version of the server loads.
+    pub fn stream_format(self) -> StreamFormat {
+        if matches!(self, Self::Redis8 | Self::RaftProxy) {
+            StreamFormat::Redis88
+        } else {
+            StreamFormat::Redis70
+        }
     }
 
     /// Whether the server has a type, or a module for it.
@@ -125,6 +135,18 @@ pub enum Error {
         /// The name of the target.
         target: &'static str,
     },
+    /// The target lacks the format that a stream needs.
+    #[error("key {} of database {database} has {}, which {target} cannot store", crate::rdb::shown(.key), .needs.addition())]
+    UnsupportedStream {
+        /// The format.
+        needs: StreamFormat,
+        /// The first such key.
+        key: Vec<u8>,
+        /// Its database.
+        database: u8,
+        /// The name of the target.
+        target: &'static str,
+    },
     /// The target has no functions.
     #[error("redis-6.2 cannot store function libraries")]
     Functions,
@@ -165,8 +187,8 @@ pub struct Summary {
     pub bloom_filters: u64,
     /// The streams with values that old and new servers pack differently.
     pub version_specific_streams: u64,
-    /// The streams whose state of idempotent producers is left out.
-    pub idempotent_streams: u64,
+    /// The streams that lose idempotent ids, their settings or the release of entries.
+    pub incomplete_streams: u64,
 }
 
 /// The result of the first pass.
@@ -182,6 +204,10 @@ pub struct Plan {
     /// The streams that depend on `back_lengths`, and those whose entries are left out for that reason.
     specific: Keys,
     deferred: Keys,
+    /// The format of all streams in the file.
+    stream_format: StreamFormat,
+    /// The database and the name of the first stream that needs each format.
+    needed: BTreeMap<StreamFormat, (u8, Vec<u8>)>,
 }
 
 impl Plan {
@@ -206,18 +232,51 @@ impl Plan {
         Pass::new(&Self::empty(target, scope, back_lengths), None).run(snapshot)
     }
 
-    /// Plans again, for a file that does not depend on [`BackLengths`]. It lacks the entries of the streams concerned, so
-    /// [`Self::stream_entries`] must follow it.
-    pub fn defer_streams(self, snapshot: impl Read) -> Result<Self, Error> {
+    /// The oldest format that holds all streams. A new plan has that of Redis 7.0, until it is [revised](Self::revise).
+    pub fn needed_stream_format(&self) -> StreamFormat {
+        self.needed.last_key_value().map_or(StreamFormat::Redis70, |(format, _)| *format)
+    }
+
+    /// Fails if a stream needs a newer format than the server of this name loads.
+    pub fn check_streams(&self, target: &'static str, newest: StreamFormat) -> Result<(), Error> {
+        match self.needed.last_key_value() {
+            Some((&needs, (database, key))) if needs > newest => {
+                Err(Error::UnsupportedStream { needs, key: key.clone(), database: *database, target })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Plans again, with this format for streams. With `defers_streams`, the file does not depend on [`BackLengths`]. It
+    /// then lacks the entries of the streams concerned, so [`Self::stream_entries`] must follow it.
+    pub fn revise(
+        self,
+        snapshot: impl Read,
+        stream_format: StreamFormat,
+        defers_streams: bool,
+    ) -> Result<Self, Error> {
+        let deferred = if defers_streams { self.specific } else { Keys::new() };
         let empty =
-            Self { deferred: self.specific, ..Self::empty(self.target, self.scope, self.back_lengths) };
+            Self { deferred, stream_format, ..Self::empty(self.target, self.scope, self.back_lengths) };
         let found = Pass::new(&empty, None).run(snapshot)?;
-        Ok(Self { deferred: empty.deferred, ..found })
+        Ok(Self { deferred: empty.deferred, stream_format, ..found })
     }
 
     fn empty(target: Target, scope: Scope, back_lengths: BackLengths) -> Self {
-        let (summary, large, specific, deferred) = Default::default();
-        Self { target, scope, summary, clock_offset: 0, large, back_lengths, specific, deferred }
+        let (summary, large, specific, deferred, needed) = Default::default();
+        let stream_format = StreamFormat::Redis70;
+        Self {
+            target,
+            scope,
+            summary,
+            clock_offset: 0,
+            large,
+            back_lengths,
+            specific,
+            deferred,
+            stream_format,
+            needed,
+        }
     }
 
     /// The statistics of the file to be written.
@@ -232,7 +291,10 @@ impl Plan {
 
     fn fits_oldest_version(&self) -> bool {
         let has_field_deadlines = self.summary.field_ttls > 0 && self.target.has_field_deadlines();
-        !has_field_deadlines && self.summary.version_specific_streams == 0 && self.summary.vector_sets == 0
+        !has_field_deadlines
+            && self.summary.version_specific_streams == 0
+            && self.summary.vector_sets == 0
+            && self.stream_format == StreamFormat::Redis70
     }
 
     /// Writes the file from the same snapshot, in many small writes.
@@ -252,6 +314,8 @@ impl Plan {
             Target::Redis8 if self.back_lengths == BackLengths::Short && !self.specific.is_empty() => {
                 b"REDIS0014"
             }
+            _ if self.stream_format == StreamFormat::Redis88 => b"REDIS0014",
+            _ if self.stream_format == StreamFormat::Redis86 => b"REDIS0013",
             Target::Redis70 => b"REDIS0010",
             Target::Redis74 | Target::Redis8 | Target::RaftProxy => b"REDIS0012",
             Target::Valkey9 => b"VALKEY080",

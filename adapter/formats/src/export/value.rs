@@ -15,7 +15,7 @@ use adapter_commands::command::generic::rdb::{bloom, vector_set};
 use adapter_commands::command::generic::rdb::{json, types};
 use adapter_commands::command::vector::records::Record;
 
-use super::{Plan, Summary, Target};
+use super::{Plan, StreamFormat, Summary, Target};
 
 /// A value whose encoding exceeds this many bytes is streamed instead of buffered.
 pub(super) const BUFFER: usize = 1 << 20;
@@ -37,6 +37,7 @@ pub(super) struct Shape {
 pub(super) struct Value {
     kind: Kind,
     target: Target,
+    stream_format: StreamFormat,
     clock_offset: i64,
     now_ms: u64,
     shape: Shape,
@@ -54,10 +55,11 @@ pub(super) struct Value {
 
 impl Value {
     pub(super) fn new(kind: Kind, plan: &Plan, now_ms: u64) -> Self {
-        let Plan { target, clock_offset, .. } = *plan;
+        let Plan { target, stream_format, clock_offset, .. } = *plan;
         Self {
             kind,
             target,
+            stream_format,
             clock_offset,
             now_ms,
             shape: Shape::default(),
@@ -68,7 +70,11 @@ impl Value {
             vectors: None,
             filter: None,
             stream: (kind == Kind::Stream).then(|| {
-                Box::new(StreamEncoder::new(plan.back_lengths == super::BackLengths::Short, clock_offset))
+                Box::new(StreamEncoder::new(
+                    stream_format,
+                    plan.back_lengths == super::BackLengths::Short,
+                    clock_offset,
+                ))
             }),
         }
     }
@@ -137,11 +143,15 @@ impl Value {
 
     /// Makes a new stream leave out its entries.
     pub(super) fn omit_entries(&mut self) {
-        self.stream = Some(Box::new(StreamEncoder::without_entries(self.clock_offset)));
+        self.stream = Some(Box::new(StreamEncoder::without_entries(self.stream_format, self.clock_offset)));
     }
 
     pub(super) fn is_version_specific(&self) -> bool {
         self.stream.as_ref().is_some_and(|stream| stream.is_version_specific)
+    }
+
+    pub(super) fn needed_stream_format(&self) -> Option<StreamFormat> {
+        self.stream.as_ref().map(|stream| stream.needs)
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -157,7 +167,7 @@ impl Value {
         }
         if let Some(stream) = self.stream.take() {
             summary.version_specific_streams += u64::from(stream.is_version_specific);
-            summary.idempotent_streams += u64::from(stream.is_idempotent);
+            summary.incomplete_streams += u64::from(stream.needs > self.stream_format);
             self.shape.count = stream.finish(&mut self.body)?;
         }
         if self.kind == Kind::Json {
@@ -177,7 +187,7 @@ impl Value {
             Kind::Hash if self.target == Target::Valkey9 => VALKEY_HASH_TIMED,
             Kind::Hash => types::HASH_TIMED,
             Kind::Stream if self.target == Target::Redis62 => types::STREAM,
-            Kind::Stream => types::STREAM_2,
+            Kind::Stream => self.stream_format.code(),
             Kind::Json | Kind::VectorSet | Kind::RedisBloom | Kind::ValkeyBloom => types::MODULE,
         };
         out.push(kind);

@@ -47,21 +47,16 @@ pub(super) struct Unsettled {
     pub(super) busy: Vec<Suspect>,
     /// These were copied again, which may have raced with a write.
     pub(super) copied: Vec<Suspect>,
-    /// A stream has state that the source does not replicate.
-    pub(super) has_unreplicated: bool,
 }
 
 /// Compares the functions and all keys of the sources.
 pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unsettled, Failure> {
     let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
-    let mut has_unreplicated = false;
     migration.walk(|migration, place, keys| {
         compared += keys.len();
         let mut batch: Vec<Suspect> = keys.into_iter().map(|key| Suspect::new(place, key)).collect();
         read_sources(migration, &mut batch)?;
         batch.iter_mut().for_each(|suspect| suspect.has_changed = false);
-        has_unreplicated |=
-            migration.dialect.is_proxy && batch.iter().any(|it| !it.print.unreplicated.is_empty());
         suspects.extend(unmatched(migration, batch)?);
         if reported.elapsed() >= REPORT {
             println!("Comparing: {compared} keys so far");
@@ -69,11 +64,8 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unset
         }
         Ok(())
     })?;
-    let mut unsettled = Unsettled {
-        busy: settle(migration, &mut suspects, is_following)?,
-        copied: Vec::new(),
-        has_unreplicated,
-    };
+    let mut unsettled =
+        Unsettled { busy: settle(migration, &mut suspects, is_following)?, copied: Vec::new() };
     if is_following {
         copy_again(migration, &suspects)?;
         unsettled.copied = settle(migration, &mut suspects, true)?;

@@ -25,7 +25,7 @@ pub(super) enum Method {
 pub(super) struct Dialect {
     /// The best that the source's version has, until the checks have found what it permits.
     pub(super) method: Method,
-    /// It is a raft-proxy, whose replication stream lacks the idempotent producers and released entries of streams.
+    /// It is a raft-proxy.
     pub(super) is_proxy: bool,
     /// `INFO keyspace` is up to date.
     pub(super) counts_keys: bool,

@@ -36,8 +36,8 @@ pub(super) struct Fingerprint {
     counts: Vec<Option<i64>>,
     /// The fields that the server has returned, though they have expired.
     expired: i64,
-    /// The hashes of what the replication stream of a raft-proxy lacks.
-    pub(super) unreplicated: BTreeSet<u64>,
+    /// The hashes of a stream's idempotence settings and released entries. `DUMP` lacks them before cluster version 8.
+    stream_state: BTreeSet<u64>,
     /// By the hash of each element's name.
     vectors: BTreeMap<u64, Sketch>,
 }
@@ -50,7 +50,7 @@ impl Fingerprint {
             && counts.is_none_or(|(one, theirs)| {
                 one.wrapping_sub(self.expired) == theirs.wrapping_sub(other.expired)
             })
-            && (!dialect.is_proxy || self.unreplicated == other.unreplicated)
+            && (!dialect.is_proxy || self.stream_state == other.stream_state)
             && self.deadline.abs_diff(other.deadline) <= tolerance
             && self.vectors.values().zip(other.vectors.values()).all(|(one, other)| one.matches(other))
     }
@@ -147,7 +147,7 @@ impl Builder {
                     [("idmp-duration", duration), ("idmp-maxsize", size), ("iids-added", 0)]
                 {
                     let value = info.field(name).integer().filter(|value| *value != default);
-                    self.print.unreplicated.extend(value.map(|value| hash((name, value))));
+                    self.print.stream_state.extend(value.map(|value| hash((name, value))));
                 }
             }
             Piece::Group(group) => self.add(["name", "last-delivered-id"].map(|name| group.field(name))),
@@ -156,7 +156,7 @@ impl Builder {
                 self.add((group, pending.get(..2)));
                 // `XNACK` has released it.
                 if let [id, _, Value::Integer(..0), _] = pending {
-                    self.print.unreplicated.insert(hash((group, id)));
+                    self.print.stream_state.insert(hash((group, id)));
                 }
             }
             Piece::Json(text) => {

@@ -1,8 +1,7 @@
 //! The comparison at the cut-over, while the sources take no writes.
 //!
 //! Redis 8.8.0 does not replicate a `VADD` that replaces an element, nor the attributes of one with `CAS`. So an earlier
-//! comparison of a vector set holds only if its source has run no `VADD` since. Nor does a raft-proxy replicate the
-//! idempotent producers and released entries of streams, so its streams are compared again if one had such state.
+//! comparison of a vector set holds only if its source has run no `VADD` since.
 
 use std::time::Instant;
 
@@ -64,7 +63,7 @@ impl LastCheck {
         Ok(Some(busy))
     }
 
-    /// The vector sets and streams that have to be compared again; none if the deadline passes first.
+    /// The vector sets that have to be compared again; none if the deadline passes first.
     fn unreplicated(
         &self,
         migration: &mut Migration,
@@ -73,15 +72,13 @@ impl LastCheck {
         let Some(before) = &self.vector_writes else { return Ok(Some(Vec::new())) };
         let (now, mut sets) = (vector_writes(migration)?, Vec::new());
         for place in migration.places()? {
-            let kind = match migration.dialect.is_proxy {
-                true if self.unsettled.has_unreplicated => "stream",
-                false if before[place.source] != now[place.source] => "vectorset",
-                _ => continue,
-            };
-            let mut pager = Pager::keys(Some(kind), 10_000);
+            if migration.dialect.is_proxy || before[place.source] == now[place.source] {
+                continue;
+            }
+            let mut pager = Pager::keys(Some("vectorset"), 10_000);
             while !pager.is_done() {
                 if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                    println!("The pause is too short to find all keys of the type {kind}: {ADVICE}.");
+                    println!("The pause is too short to find all vector sets: {ADVICE}.");
                     return Ok(None);
                 }
                 let mut keys = migration.at(place).0.scan(&mut pager)?;

@@ -181,7 +181,10 @@ fn a_redis_7_replica_receives_the_effects_of_the_newer_commands() {
     let replica = Stock::start(Flavor::Redis7, &["--replicaof", "127.0.0.1", &node.port.to_string()]);
     let (mut ours, mut theirs) = (node.client(), replica.client());
     theirs.await_info("replication", "master_link_status:up");
-    // A released entry belongs to the consumer with the empty name there, so only the pending lists are compared.
+    // Redis 7 cannot store what these write, and would be refused.
+    let is_state = |word: &Vec<u8>| {
+        ["xnack", "idmp", "idmpauto", "xcfgset", "xidmprecord"].iter().any(|name| word == name.as_bytes())
+    };
     let state = |client: &mut tests::raw::Client| {
         let reads = [
             "MGET s1 s2 s3",
@@ -193,7 +196,8 @@ fn a_redis_7_replica_receives_the_effects_of_the_newer_commands() {
         reads.map(|line| compare::timeless(&send(client, &words(line))))
     };
     for number in 0..cases(7) {
-        let calls = case(Flavor::Redis8, number, 40, &mut rng);
+        let mut calls = case(Flavor::Redis8, number, 40, &mut rng);
+        calls.retain(|call| !call.iter().any(is_state));
         for call in &calls {
             send(&mut ours, call);
         }

@@ -13,7 +13,7 @@ use tests::stock::{Flavor, Stock};
 
 use super::{assert_holds, node, sample};
 
-fn raft_proxy(dir: &Path, args: &str) -> Output {
+pub(super) fn raft_proxy(dir: &Path, args: &str) -> Output {
     Command::new(binary()).args(args.split(' ')).current_dir(dir).output().unwrap()
 }
 
@@ -34,11 +34,15 @@ fn redis_cli(flavor: Flavor, port: u16, option: &str) -> Vec<u8> {
     fs::read(dir.path().join("out.rdb")).unwrap()
 }
 
-#[track_caller]
-fn assert_loads(flavor: Flavor, file: &[u8], expected: &Contents) {
+pub(super) fn load(flavor: Flavor, file: &[u8]) -> Stock {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("dump.rdb"), file).unwrap();
-    assert_holds(&Stock::start_in(flavor, dir, &["--sanitize-dump-payload", "yes"]), expected);
+    Stock::start_in(flavor, dir, &["--sanitize-dump-payload", "yes"])
+}
+
+#[track_caller]
+fn assert_loads(flavor: Flavor, file: &[u8], expected: &Contents) {
+    assert_holds(&load(flavor, file), expected);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod features;
 mod files;
 mod replicas;
 mod sample;
+mod stream_state;
 mod versions;
 mod workload;
 

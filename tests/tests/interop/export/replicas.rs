@@ -54,11 +54,8 @@ fn all_data_arrives_in_the_snapshot_and_as_effects() {
             &["XREADGROUP GROUP workers zoe STREAMS stream 0", "XSETID stream 9-9 ENTRIESADDED 50"],
         );
         assert_replicated(port, &replicas);
-        // A released entry, and entries that are trimmed around pending ones.
-        run(
-            &mut client,
-            &["XNACK stream workers FAIL IDS 1 4-1", "XADD stream 10-1 a 1", "XADD stream 11-1 a 1"],
-        );
+        // Entries that are trimmed around pending ones.
+        run(&mut client, &["XADD stream 10-1 a 1", "XADD stream 11-1 a 1"]);
         run(
             &mut client,
             &["XADD acked 1-1 a 1", "XADD acked 2-1 a 1", "XADD acked 3-1 a 1", "XGROUP CREATE acked g 0"],
@@ -67,8 +64,6 @@ fn all_data_arrives_in_the_snapshot_and_as_effects() {
             &mut client,
             &["XREADGROUP GROUP g c STREAMS acked >", "XACK acked g 2-1", "XTRIM acked ACKED MAXLEN 0"],
         );
-        assert_replicated(port, &replicas);
-        run(&mut client, &["COPY stream released"]);
         assert_replicated(port, &replicas);
         assert_eq!(info(port, "stats", "sync_full"), "3");
     });

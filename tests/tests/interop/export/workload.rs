@@ -29,10 +29,8 @@ const MORE_RULES: &[&str] = &[
     "copy $stream $stream replace [ db 1 ]",
     "xadd $stream ( keepref | delref | acked ) maxlen ( 1 | 3 ) * $f $v",
     "xtrim $stream ( keepref | delref | acked ) maxlen ( 0 | 2 )",
-    "xadd $stream idmp $q $f * $f $v",
     "xdelex $stream ( keepref | delref | acked ) ids 2 $id $id",
     "xackdel $stream $group ( keepref | delref | acked ) ids 2 $id $id",
-    "xnack $stream $group ( silent | fail | fatal ) ids 2 $id $id [ force ]",
     "xreadgroup group $group $q claim 0 streams $stream >",
     "msetex 2 $s $v $s $v [ ( px $ms | keepttl ) ]",
     "delex $s [ ifne $v ]",
@@ -41,6 +39,13 @@ const MORE_RULES: &[&str] = &[
     "rpush $l { $f } { $f }",
     "linsert $l ( before | after ) $f $f",
     "lrem $l ( 0 | 1 | -1 | -2 ) $f",
+];
+
+/// Commands whose effects only Redis 8.8 can store.
+const STREAM_STATE_RULES: [&str; 3] = [
+    "xadd $stream idmp $q $f [ maxlen ( 0 | 3 ) ] * $f $v",
+    "xcfgset $stream idmp-duration 86400 idmp-maxsize ( 1 | 2 )",
+    "xnack $stream $group ( silent | fail | fatal ) ids 2 $id $id [ force ]",
 ];
 
 const CALL: &[u8] = b"return redis.pcall(unpack(ARGV))";
@@ -90,8 +95,18 @@ fn round(rng: &mut SmallRng, rules: &[&str], payloads: &[Vec<u8>]) -> Vec<Call> 
 #[test]
 #[ignore = "make test-all: interoperability suite"]
 fn replicas_repeat_a_random_workload() {
-    let rounds = tests::env::number("EXPORT_ROUNDS", 12);
-    let (mut rng, rules) = (tests::seed::rng(), rules());
+    replicate(Flavor::ALL, &rules(), tests::env::number("EXPORT_ROUNDS", 12));
+}
+
+#[test]
+#[ignore = "make test-all: interoperability suite"]
+fn redis_8_repeats_a_random_workload_on_streams() {
+    let rules = MORE_RULES.iter().copied().filter(|rule| rule.contains("$stream")).chain(STREAM_STATE_RULES);
+    replicate([Flavor::Redis8], &rules.collect::<Vec<_>>(), tests::env::number("EXPORT_ROUNDS", 3));
+}
+
+fn replicate<const N: usize>(flavors: [Flavor; N], rules: &[&str], rounds: u64) {
+    let mut rng = tests::seed::rng();
     engine::on_each(|engine| {
         let cluster = node(engine);
         let port = cluster.nodes[0].port;
@@ -101,12 +116,12 @@ fn replicas_repeat_a_random_workload() {
         let payloads = ["text", "list", "set", "zset", "hash", "stream", "empty"].map(dump);
         client.check(&[("FLUSHALL", "+OK")]);
         let mut write = || {
-            let calls = round(&mut rng, &rules, &payloads);
+            let calls = round(&mut rng, rules, &payloads);
             calls.iter().for_each(|call| client.send(&call.iter().map(Vec::as_slice).collect::<Vec<_>>()));
             calls.iter().for_each(|_| drop(client.receive()));
         };
         // Each replica attaches during writes.
-        let replicas = Flavor::ALL.map(|flavor| {
+        let replicas = flavors.map(|flavor| {
             write();
             let replica = replica_of(flavor, port);
             write();
@@ -118,6 +133,6 @@ fn replicas_repeat_a_random_workload() {
         }
         assert_eq!(client.ask("EXISTS undone"), ":0");
         // A second synchronization could hide a wrong effect.
-        assert_eq!(info(port, "stats", "sync_full"), "3", "{}", cluster.log(0));
+        assert_eq!(info(port, "stats", "sync_full"), N.to_string(), "{}", cluster.log(0));
     });
 }

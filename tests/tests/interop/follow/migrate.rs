@@ -305,11 +305,13 @@ fn another_cluster_is_migrated_through_a_follower_while_it_takes_writes() {
     let (leader, mut node) = (old.leader(), new.client());
     let (mut source, from) = (old.client(leader), old.ports()[(leader + 1) % 3]);
     let lines = "HSET h a 1 b 2;HEXPIRE h 86400 FIELDS 1 a;SET timed 1 EX 86400;XGROUP CREATE s g 0 MKSTREAM;XADD s 1 f v;\
-        XREADGROUP GROUP g c STREAMS s >;XNACK s g FAIL IDS 1 1;XCFGSET s IDMP-DURATION 86400;SELECT 3;RPUSH l a;SELECT 0";
+        XREADGROUP GROUP g c STREAMS s >;SELECT 3;RPUSH l a;SELECT 0";
     data::run(&mut source, &lines.split(';').map(str::to_owned).collect::<Vec<_>>());
     let mut running = Migrate::start(from, &[new.port], &["--replace", "--max-pause", "120s"]);
     running.answer("y");
     wait_for("the comparison", || running.output().contains("Cut over?"));
+    // The first use of idempotence and of `XNACK` comes after the comparison.
+    source.check(&[("XNACK s g FAIL IDS 1 1", ":1"), ("XCFGSET s IDMP-DURATION 86400", "+OK")]);
     let add = "XADD s IDMP producer message * f v";
     let (id, mut acknowledged) = (source.ask(add), 0);
     running.answer("y");

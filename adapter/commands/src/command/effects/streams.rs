@@ -7,6 +7,7 @@
 //! A Bloom filter is sent in full if it is new, or if its head is written without a page before it. For other changes,
 //! its commands add the effects themselves.
 
+use adapter_api::effects::is_visible;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::Kind;
 use bytes::Bytes;
@@ -17,8 +18,9 @@ use crate::command::bloom::records as bloom;
 use crate::command::generic::json_payload;
 use crate::command::generic::rdb::bloom::payload as bloom_payload;
 use crate::command::generic::rdb::stream_commands::{xadd, xsetid};
-use crate::command::generic::rdb::stream_encoder::stream_without_entries;
+use crate::command::generic::rdb::stream_encoder::{StreamFormat, stream_without_entries};
 use crate::command::json;
+use crate::command::stream::idempotence::{Stored, Tracker};
 use crate::command::stream::names::{Name, Record};
 use crate::command::stream::records::{Group, Pending};
 use crate::command::stream::{Head, Id, entries, group};
@@ -99,7 +101,8 @@ impl OpenKey {
             Record::Pending(group, id, pending) => {
                 self.waiting.push((group, GroupChange::Delivered(id, pending)))
             }
-            Record::Consumer(..) | Record::Owned(..) | Record::Idempotence | Record::Index => {}
+            Record::Idempotence => self.put_idempotence(out, Stored::decode(name, stored)?)?,
+            Record::Consumer(..) | Record::Owned(..) | Record::Index => {}
         }
         Ok(())
     }
@@ -179,6 +182,28 @@ impl OpenKey {
         Ok(())
     }
 
+    /// The replica forgets messages by itself, by the same limits.
+    fn put_idempotence(&mut self, out: &mut Output<'_>, record: Stored<'_>) -> Outcome<()> {
+        let key = &self.key[..];
+        match record {
+            Stored::Tracker(tracker) => {
+                if Tracker::find(out.keyspace, key)?.unwrap_or_default().limits() != tracker.limits() {
+                    let (duration, size) = (digits(tracker.duration), digits(tracker.max_size));
+                    push_state(out, &[b"XCFGSET", key, b"IDMP-DURATION", &duration, b"IDMP-MAXSIZE", &size]);
+                }
+            }
+            // `XIDMPRECORD` needs the entry.
+            Stored::Message(_, id) if entries::find(out.keyspace, key, id)?.is_none() => {
+                self.is_sent_whole = true
+            }
+            Stored::Message(message, id) => {
+                push_state(out, &[b"XIDMPRECORD", key, message.pid, message.iid, &id.text()]);
+            }
+            Stored::Producer | Stored::Queued(_) => {}
+        }
+        Ok(())
+    }
+
     fn put_group(&mut self, out: &mut Output<'_>, name: &[u8], group: &Group) -> Outcome<()> {
         let old = Group::find(out.keyspace, &self.key, name)?;
         if old.is_none_or(|old| (old.last, old.read) != (group.last, group.read)) {
@@ -200,6 +225,13 @@ impl OpenKey {
                 GroupChange::Delivered(id, _) if entries::find(out.keyspace, key, id)?.is_none() => {
                     self.is_sent_whole = true;
                 }
+                GroupChange::Delivered(id, pending) if pending.owner().is_none() => {
+                    let (id, count) = (id.text(), count(pending.count));
+                    push_state(
+                        out,
+                        &[b"XNACK", key, name, b"FAIL", b"IDS", b"1", &id, b"RETRYCOUNT", &count, b"FORCE"],
+                    );
+                }
                 GroupChange::Delivered(id, pending) => {
                     let consumer = group::owner_of(out.keyspace, key, group, &pending)?;
                     let (id, time, count) = (id.text(), out.time(pending.delivered), count(pending.count));
@@ -210,6 +242,14 @@ impl OpenKey {
             }
         }
         Ok(())
+    }
+}
+
+/// Records a command that Redis has only since 8.6 or 8.8.
+fn push_state(out: &mut Output<'_>, command: &[&[u8]]) {
+    if is_visible(out.database, command[1]) {
+        out.effects.note_stream_state();
+        out.effects.push_module_command(out.database, command);
     }
 }
 
@@ -226,7 +266,10 @@ fn send_filter(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()>
 /// `XADD`, because servers disagree on a detail of the listpack layout.
 fn send_stream(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()> {
     let head = Head::find(out.keyspace, key)?.unwrap_or_default();
-    let payload = stream_without_entries(out.keyspace, key, &head, out.clock_offset)?;
+    let (payload, format) = stream_without_entries(out.keyspace, key, &head, out.clock_offset)?;
+    if format > StreamFormat::Redis70 && is_visible(out.database, key) {
+        out.effects.note_stream_state();
+    }
     out.push(&[b"RESTORE", key, deadline, &payload, b"REPLACE", b"ABSTTL"]);
     let (count, bytes) = PAGE;
     let mut next = Some(Id::MIN);

@@ -31,6 +31,9 @@ const MESSAGES: &[u8] = &[0, 2];
 const QUEUES: &[u8] = &[0, 3];
 const END: &[u8] = &[0, 4];
 
+/// The half-open range of the names of these records.
+pub(in crate::command) const RECORDS: (&[u8], &[u8]) = (TRACKER, END);
+
 /// An option of XCFGSET.
 struct Setting {
     name: &'static str,
@@ -85,6 +88,32 @@ impl Message<'_> {
     }
 }
 
+/// One of these records, for code that sees it outside a command.
+pub(in crate::command) enum Stored<'a> {
+    Tracker(Tracker),
+    Producer,
+    /// A message and its entry.
+    Message(Message<'a>, Id),
+    /// The next message in its producer's queue.
+    Queued(Message<'a>),
+}
+
+impl<'a> Stored<'a> {
+    pub(in crate::command) fn decode(name: &'a [u8], stored: &'a [u8]) -> Outcome<Self> {
+        let (prefix, rest) = name.split_at_checked(TRACKER.len()).ok_or_else(corrupt)?;
+        let split_pid = || {
+            let (len, rest) = rest.split_first_chunk().ok_or_else(corrupt)?;
+            rest.split_at_checked(u32::from_be_bytes(*len) as usize).ok_or_else(corrupt)
+        };
+        Ok(match prefix {
+            TRACKER => Self::Tracker(Tracker::decode(&Bytes::copy_from_slice(stored))?),
+            MESSAGES => Self::Message(split_pid().map(|(pid, iid)| Message { pid, iid })?, id_of(stored)?),
+            QUEUES => Self::Queued(Message { pid: split_pid()?.0, iid: stored }),
+            _ => Self::Producer,
+        })
+    }
+}
+
 fn name_under(prefix: &[u8], pid: &[u8], rest: &[u8]) -> Vec<u8> {
     [prefix, &(pid.len() as u32).to_be_bytes(), pid, rest].concat()
 }
@@ -104,11 +133,14 @@ pub(super) fn iid_of_content(fields: &[&[u8]]) -> [u8; 16] {
 impl Tracker {
     /// Loads the tracker of an existing stream; `None` if the stream has never used idempotence.
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
+        keyspace.stream_get(key, TRACKER)?.as_ref().map(Self::decode).transpose()
+    }
+
+    fn decode(stored: &Bytes) -> Outcome<Self> {
         const NUMBERS: usize = 6 * 8;
-        let Some(stored) = keyspace.stream_get(key, TRACKER)? else { return Ok(None) };
         let numbers = unpack(stored.get(..NUMBERS).ok_or_else(corrupt)?)?;
         let [duration, max_size, added, duplicates, producers, messages] = numbers;
-        Ok(Some(Self {
+        Ok(Self {
             duration,
             max_size,
             added,
@@ -116,7 +148,17 @@ impl Tracker {
             producers,
             messages,
             swept: stored.slice(NUMBERS..),
-        }))
+        })
+    }
+
+    /// `IDMP-DURATION` and `IDMP-MAXSIZE`.
+    pub(in crate::command) fn limits(&self) -> (u64, u64) {
+        (self.duration, self.max_size)
+    }
+
+    /// Whether it holds more than statistics.
+    pub(in crate::command) fn has_state(&self) -> bool {
+        self.messages > 0 || self.limits() != Self::default().limits()
     }
 
     pub(in crate::command) fn save(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
@@ -132,14 +174,13 @@ impl Tracker {
     ) -> Outcome<Vec<(Bytes, Bytes, Id)>> {
         let mut queued = Vec::new();
         keyspace.stream_visit(key, QUEUES, END, Direction::Forward, &mut |name, iid| {
-            let pid = name.get(QUEUES.len() + size_of::<u32>()..name.len().saturating_sub(size_of::<u64>()));
-            queued.push((pid.map(Bytes::copy_from_slice), Bytes::copy_from_slice(iid)));
+            queued.push((name.to_vec(), iid.to_vec()));
             Flow::Continue(())
         })?;
-        let with_entry = |(pid, iid): (Option<Bytes>, Bytes)| {
-            let pid = pid.ok_or_else(corrupt)?;
-            let id = Message { pid: &pid, iid: &iid }.stored(keyspace, key)?.ok_or_else(corrupt)?;
-            Ok((pid, iid, id))
+        let with_entry = |(name, iid): (Vec<u8>, Vec<u8>)| {
+            let Stored::Queued(message) = Stored::decode(&name, &iid)? else { return Err(corrupt()) };
+            let id = message.stored(keyspace, key)?.ok_or_else(corrupt)?;
+            Ok((Bytes::copy_from_slice(message.pid), iid.into(), id))
         };
         queued.into_iter().map(with_entry).collect()
     }

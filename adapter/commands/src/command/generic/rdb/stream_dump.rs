@@ -69,7 +69,7 @@ pub(in super::super) fn payload(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<
         put_group(&mut body, kind, keyspace, key, group)?;
     }
     if kind >= STREAM_4 {
-        put_producers(&mut body, keyspace, key, &tracker)?;
+        put_producers(&mut body, &tracker, &Tracker::messages(keyspace, key)?);
     }
     Ok(if is_specific { seal_as(body, REDIS_8_8) } else { seal(body) })
 }
@@ -121,15 +121,14 @@ fn put_group(
     Ok(())
 }
 
-fn put_ids(body: &mut Vec<u8>, ids: impl ExactSizeIterator<Item = Id>) {
+pub(super) fn put_ids(body: &mut Vec<u8>, ids: impl ExactSizeIterator<Item = Id>) {
     put_length(body, ids.len() as u64);
     ids.for_each(|id| body.extend_from_slice(&id.to_bytes()));
 }
 
-fn put_producers(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], tracker: &Tracker) -> Outcome<()> {
+pub(super) fn put_producers(body: &mut Vec<u8>, tracker: &Tracker, messages: &[(Bytes, Bytes, Id)]) {
     put_length(body, tracker.duration);
     put_length(body, tracker.max_size);
-    let messages = Tracker::messages(keyspace, key)?;
     let producers = || messages.chunk_by(|one, next| one.0 == next.0);
     put_length(body, producers().count() as u64);
     for messages in producers() {
@@ -142,7 +141,6 @@ fn put_producers(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], tracke
     }
     put_length(body, tracker.added);
     put_length(body, tracker.duplicates);
-    Ok(())
 }
 
 /// Whether a payload of `DUMP` is for Redis 8.8 only because of how a value is packed.

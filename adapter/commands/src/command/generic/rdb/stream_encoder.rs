@@ -1,6 +1,6 @@
-//! Encodes a stream [as type 19](super::stream) from its records, in the order of their names.
+//! Encodes a [stream](super::stream) from its records, in the order of their names.
 //!
-//! It holds one node of entries, the groups, and the consumers of one group.
+//! It holds one node of entries, the groups, the idempotent ids, and the consumers and released entries of one group.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,49 @@ use bytes::Bytes;
 
 use super::listpack::Listpack;
 use super::stream::{NODE, has_specific_size, pack_node, put_id};
+use super::stream_dump::{put_ids, put_producers};
 use super::writer::{put_length, put_string, put_time};
 use super::{seal, types};
 use crate::command::stream::entries::Entry;
+use crate::command::stream::idempotence::{self, Stored, Tracker};
 use crate::command::stream::names::Record;
 use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, corrupt};
 use crate::command::stream::{Head, Id};
 
+/// The formats of a stream, by the first server that loads them. Each holds all that the earlier ones do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StreamFormat {
+    /// Redis 7.0, and every Valkey.
+    Redis70,
+    /// It adds idempotent producers.
+    Redis86,
+    /// It adds the entries that `XNACK` has released.
+    Redis88,
+}
+
+impl StreamFormat {
+    /// The RDB type.
+    pub const fn code(self) -> u8 {
+        match self {
+            Self::Redis70 => types::STREAM_2,
+            Self::Redis86 => types::STREAM_4,
+            Self::Redis88 => types::STREAM_5,
+        }
+    }
+
+    /// What it adds to the previous format, in words.
+    pub const fn addition(self) -> &'static str {
+        match self {
+            Self::Redis70 => "stream counters",
+            Self::Redis86 => "idempotent ids or settings",
+            Self::Redis88 => "entries that XNACK has released",
+        }
+    }
+}
+
 /// Encodes everything after the number of nodes.
 pub struct StreamEncoder {
+    format: StreamFormat,
     has_short_back_lengths: bool,
     clock_offset: i64,
     head: Head,
@@ -35,18 +69,24 @@ pub struct StreamEncoder {
     open: Option<GroupEncoder>,
     /// Whether old and new servers pack one of the values differently.
     pub is_version_specific: bool,
-    /// Whether the stream has idempotent producers, whose state is left out.
-    pub is_idempotent: bool,
+    /// The oldest format that holds the records so far. What `format` cannot hold is left out.
+    pub needs: StreamFormat,
+    tracker: Tracker,
+    /// The entry of each pid and iid, until its place in `messages` is known.
+    produced: BTreeMap<(Bytes, Bytes), Id>,
+    messages: Vec<(Bytes, Bytes, Id)>,
 }
 
 /// The state of a consumer group whose header has been written.
 struct GroupEncoder {
+    format: StreamFormat,
     number: u64,
     clock_offset: i64,
     /// The consumers that are not written yet, by number.
     consumers: BTreeMap<u64, (Vec<u8>, Consumer)>,
-    /// Pending entries that `XNACK` has released. The format needs an owner: the consumer with the empty name.
-    released: Vec<Id>,
+    /// Pending entries that `XNACK` has released, each after a number that orders the releases. Older formats need an
+    /// owner: the consumer with the empty name.
+    released: Vec<(u64, Id)>,
     has_ended_pending: bool,
     /// The number of IDs that the written counts declare. It must equal `written` at the end.
     announced: u64,
@@ -55,8 +95,9 @@ struct GroupEncoder {
 
 impl StreamEncoder {
     /// `has_short_back_lengths` selects the listpack encoding of newer servers.
-    pub fn new(has_short_back_lengths: bool, clock_offset: i64) -> Self {
+    pub fn new(format: StreamFormat, has_short_back_lengths: bool, clock_offset: i64) -> Self {
         Self {
+            format,
             has_short_back_lengths,
             clock_offset,
             head: Head::default(),
@@ -68,13 +109,16 @@ impl StreamEncoder {
             is_for_redis_6: false,
             open: None,
             is_version_specific: false,
-            is_idempotent: false,
+            needs: StreamFormat::Redis70,
+            tracker: Tracker::default(),
+            produced: BTreeMap::new(),
+            messages: Vec::new(),
         }
     }
 
     /// Encodes only the groups. [`StreamCommands`](super::stream_commands::StreamCommands) then adds the entries.
-    pub fn without_entries(clock_offset: i64) -> Self {
-        Self { omits_entries: true, ..Self::new(false, clock_offset) }
+    pub fn without_entries(format: StreamFormat, clock_offset: i64) -> Self {
+        Self { omits_entries: true, ..Self::new(format, false, clock_offset) }
     }
 
     /// Encodes the stream's next record into `out`.
@@ -83,13 +127,18 @@ impl StreamEncoder {
             Record::Head(head) if self.omits_entries => self.head.added = head.added,
             Record::Entry(_) if self.omits_entries => {}
             Record::Head(head) => self.head = head,
-            Record::Idempotence => self.is_idempotent = true,
+            Record::Idempotence => self.add_idempotence(Stored::decode(name, stored)?)?,
             Record::Entry(id) => self.add_entry(out, id, Bytes::copy_from_slice(stored))?,
             Record::Group(name, group) => drop(self.groups.insert(group.number, (name.to_vec(), group))),
             Record::Consumer(group, name, consumer) => {
                 self.group(out, group)?.consumers.insert(consumer.number, (name.to_vec(), consumer));
             }
-            Record::Pending(group, id, pending) => self.group(out, group)?.add_pending(out, id, &pending),
+            Record::Pending(group, id, pending) => {
+                if pending.owner().is_none() {
+                    self.needs = StreamFormat::Redis88;
+                }
+                self.group(out, group)?.add_pending(out, id, &pending);
+            }
             Record::Owned(group, consumer, id) => self.group(out, group)?.add_owned(out, consumer, id),
             Record::ConsumerByNumber(_) | Record::Index => {}
         }
@@ -103,7 +152,33 @@ impl StreamEncoder {
             self.group(out, number)?;
         }
         self.open.take().map_or(Ok(()), |open| open.finish(out))?;
+        if self.format >= StreamFormat::Redis86 {
+            put_producers(out, &self.tracker, &self.messages);
+        }
         Ok(self.nodes)
+    }
+
+    fn add_idempotence(&mut self, record: Stored<'_>) -> Outcome<()> {
+        let copy = Bytes::copy_from_slice;
+        match record {
+            Stored::Tracker(tracker) => {
+                if tracker.has_state() {
+                    self.needs = self.needs.max(StreamFormat::Redis86);
+                }
+                self.tracker = tracker;
+            }
+            _ if self.format < StreamFormat::Redis86 => {}
+            Stored::Producer => {}
+            Stored::Message(message, id) => {
+                self.produced.insert((copy(message.pid), copy(message.iid)), id);
+            }
+            Stored::Queued(message) => {
+                let found = self.produced.remove_entry(&(copy(message.pid), copy(message.iid)));
+                let ((pid, iid), id) = found.ok_or_else(corrupt)?;
+                self.messages.push((pid, iid, id));
+            }
+        }
+        Ok(())
     }
 
     fn add_entry(&mut self, out: &mut Vec<u8>, id: Id, stored: Bytes) -> Outcome<()> {
@@ -153,6 +228,7 @@ impl StreamEncoder {
             }
             put_length(out, group.pending);
             self.open = Some(GroupEncoder {
+                format: self.format,
                 number,
                 clock_offset: self.clock_offset,
                 consumers: BTreeMap::new(),
@@ -169,10 +245,10 @@ impl StreamEncoder {
 impl GroupEncoder {
     fn add_pending(&mut self, out: &mut Vec<u8>, id: Id, pending: &Pending) {
         self.put_id(out, id);
-        put_time(out, unix_ms(pending.delivered, self.clock_offset));
+        put_time(out, pending.owner().map_or(0, |_| unix_ms(pending.delivered, self.clock_offset)));
         put_length(out, pending.count);
-        if !self.consumers.contains_key(&pending.consumer) {
-            self.released.push(id);
+        if pending.owner().is_none() {
+            self.released.push((pending.consumer, id));
         }
     }
 
@@ -183,12 +259,17 @@ impl GroupEncoder {
 
     fn finish(mut self, out: &mut Vec<u8>) -> Outcome<()> {
         self.begin_consumers_up_to(out, u64::MAX);
+        if self.format == StreamFormat::Redis88 {
+            self.released.sort_unstable();
+            put_ids(out, self.released.iter().map(|(_, id)| *id));
+        }
         if self.announced == self.written { Ok(()) } else { Err(corrupt()) }
     }
 
     fn begin_consumers_up_to(&mut self, out: &mut Vec<u8>, last: u64) {
+        let needs_owner = self.format < StreamFormat::Redis88 && !self.released.is_empty();
         if !std::mem::replace(&mut self.has_ended_pending, true) {
-            if !self.released.is_empty() && self.consumers.values().all(|(name, _)| !name.is_empty()) {
+            if needs_owner && self.consumers.values().all(|(name, _)| !name.is_empty()) {
                 let owner = Consumer { number: u64::MAX, seen: 0, active: None, pending: 0 };
                 self.consumers.insert(owner.number, (Vec::new(), owner));
             }
@@ -196,13 +277,17 @@ impl GroupEncoder {
         }
         while let Some(next) = self.consumers.first_entry().filter(|next| *next.key() <= last) {
             let (name, consumer) = next.remove();
-            let released = if name.is_empty() { std::mem::take(&mut self.released) } else { Vec::new() };
+            let released =
+                if needs_owner && name.is_empty() { std::mem::take(&mut self.released) } else { Vec::new() };
             let count = consumer.pending + released.len() as u64;
             put_string(out, &name);
             put_time(out, unix_ms(consumer.seen, self.clock_offset));
+            if self.format >= StreamFormat::Redis86 {
+                put_time(out, consumer.active.map_or(u64::MAX, |active| unix_ms(active, self.clock_offset)));
+            }
             put_length(out, count);
             self.announced += count;
-            released.into_iter().for_each(|id| self.put_id(out, id));
+            released.into_iter().for_each(|(_, id)| self.put_id(out, id));
         }
     }
 
@@ -212,21 +297,31 @@ impl GroupEncoder {
     }
 }
 
-/// A `RESTORE` payload with the stream's groups but no entries, to which `XADD` can then add all entries.
+/// A `RESTORE` payload with the stream's groups and producers but no entries, to which `XADD` can then add all entries.
+/// It has the oldest format that holds them.
 pub(in crate::command) fn stream_without_entries(
     keyspace: &dyn Keyspace,
     key: &[u8],
     head: &Head,
     clock_offset: i64,
-) -> Outcome<Bytes> {
-    let mut encoder = StreamEncoder::without_entries(clock_offset);
-    encoder.head.added = head.added;
-    let (mut body, mut added) = (vec![types::STREAM_2, 0], Ok(()));
-    keyspace.stream_visit(key, GROUPS.0, STREAM_END, Direction::Forward, &mut |name, stored| {
-        added = encoder.add(&mut body, name, stored);
-        if added.is_ok() { Flow::Continue(()) } else { Flow::Break(()) }
-    })?;
-    added?;
-    encoder.finish(&mut body)?;
-    Ok(seal(body))
+) -> Outcome<(Bytes, StreamFormat)> {
+    let mut format = StreamFormat::Redis70;
+    loop {
+        let mut encoder = StreamEncoder::without_entries(format, clock_offset);
+        encoder.head.added = head.added;
+        let mut body = vec![format.code(), 0];
+        for (from, to) in [idempotence::RECORDS, (GROUPS.0, STREAM_END)] {
+            let mut added = Ok(());
+            keyspace.stream_visit(key, from, to, Direction::Forward, &mut |name, stored| {
+                added = encoder.add(&mut body, name, stored);
+                if added.is_ok() { Flow::Continue(()) } else { Flow::Break(()) }
+            })?;
+            added?;
+        }
+        if encoder.needs <= format {
+            encoder.finish(&mut body)?;
+            return Ok((seal(body), format));
+        }
+        format = encoder.needs;
+    }
 }
