@@ -80,13 +80,14 @@ pub(super) struct Write {
 }
 
 pub(super) struct Generator {
-    pub(super) product: Product,
+    product: Product,
     pub(super) model: Model,
     /// The keys that no write changes.
     pub(super) stable: Data,
     /// The keys that writes change, and their current states.
     busy: Vec<(Place, Option<(Kind, Entry)>)>,
     kinds: Vec<Kind>,
+    has_field_expiry: bool,
     random: SmallRng,
     serial: u64,
 }
@@ -107,7 +108,7 @@ fn string(value: impl Into<Bytes>) -> Entry {
 
 impl Generator {
     /// Generates all that `product` can hold. Returns the commands that create it too.
-    pub(super) fn new(product: Product, seed: u64) -> (Self, Vec<Cmd>) {
+    pub(super) fn new(product: Product, has_field_expiry: bool, seed: u64) -> (Self, Vec<Cmd>) {
         let kinds = Kind::COLLECTIONS.into_iter().chain(Kind::OTHERS).filter(|kind| product.holds(*kind));
         let mut this = Self {
             product,
@@ -115,6 +116,7 @@ impl Generator {
             stable: Data::new(),
             busy: Vec::new(),
             kinds: kinds.collect(),
+            has_field_expiry,
             random: SmallRng::seed_from_u64(seed),
             serial: 0,
         };
@@ -313,7 +315,7 @@ impl Generator {
     /// Changes a collection in another way, which never empties it.
     fn alter(&mut self, key: &[u8], value: &mut Value) -> Option<Cmd> {
         match value {
-            Value::Hash(hash) if self.product.is_recent() && self.random.random() => {
+            Value::Hash(hash) if self.has_field_expiry && self.random.random() => {
                 let (field, (_, expiry)) = hash.iter_mut().next_back()?;
                 Some(call("HPEXPIREAT", (key, *expiry.insert(self.expiry()), "FIELDS", 1, field)))
             }

@@ -251,7 +251,7 @@ fn data_arrives_whole_or_the_move_fails_with_its_source_intact() {
             failed.lock().unwrap().extend((!is_ok).then(|| case.to_string()));
         }
     };
-    thread::scope(|scope| (0..env::number("MOVES_AT_ONCE", 2)).for_each(|_| drop(scope.spawn(work))));
+    thread::scope(|scope| (0..env::number("MOVES_AT_ONCE", 3)).for_each(|_| drop(scope.spawn(work))));
     assert_eq!(failed.into_inner().unwrap(), [""; 0], "set MOVES to a name to repeat its case");
 }
 
@@ -259,7 +259,7 @@ fn data_arrives_whole_or_the_move_fails_with_its_source_intact() {
 #[ignore = "make test-all: interoperability suite"]
 fn the_model_rejects_a_lost_write_and_a_part_of_a_transaction() {
     let (mut server, (mut generator, commands)) =
-        (Server::prepare(Redis8), Generator::new(Redis8, seed::seed()));
+        (Server::prepare(Redis8), Generator::new(Redis8, true, seed::seed()));
     server.launch();
     clients::load(server.port, commands);
     let mut before = reader::read(server.port, Redis8, true);

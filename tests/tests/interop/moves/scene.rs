@@ -43,7 +43,10 @@ pub(super) struct Scene {
 impl Scene {
     /// Starts nothing yet.
     pub(super) fn new(case: Case) -> Self {
-        let (generator, commands) = Generator::new(case.product, case.seed);
+        // `MIGRATE` sends the expiry times of fields in Redis's format, which Valkey refuses.
+        let has_field_expiry =
+            case.product.is_recent() && (case.route.name, case.product) != ("transfer", Product::Valkey);
+        let (generator, commands) = Generator::new(case.product, has_field_expiry, case.seed);
         let settings = [
             // On a busy machine, only a kill should cause an election.
             ("raft.heartbeat_interval", "1s"),
