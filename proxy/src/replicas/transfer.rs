@@ -85,7 +85,9 @@ impl Source {
         parts: &mpsc::Sender<Part>,
     ) -> Result<(), Error> {
         let mut plan = self.pass(move |input| Plan::new(input, target, scope)).await?;
-        let defers_streams = is_followed && plan.summary().version_specific_streams > 0;
+        // A raft-proxy reads both packings.
+        let defers_streams =
+            is_followed && target != Target::RaftProxy && plan.summary().version_specific_streams > 0;
         plan.check_streams(target.name(), target.stream_format())?;
         let format = plan.needed_stream_format();
         if defers_streams || format > StreamFormat::Redis70 {
