@@ -77,7 +77,7 @@ impl Client {
                 outcome = send(&mut connection, &write.commands);
                 outcome
             });
-            kept = Some(connection).filter(|_| outcome == Some(true));
+            kept = (outcome == Some(true)).then_some(connection);
             kept.is_some()
         })
     }
