@@ -9,9 +9,11 @@ use bytes::Bytes;
 /// An RDB file that is accepted is read up to its end and no further, and is truncated without its last byte.
 pub fn rdb_file(bytes: &[u8]) {
     let open = |bytes| rdb::Commands::new(bytes).skipping_unsupported();
+    // Only the removal of a key that is left out has no value.
+    let is_whole = |args: &[Bytes]| args.len() >= 3 || matches!(args, [name, _] if name == "DEL");
     let mut commands = open(bytes);
     let is_accepted =
-        commands.by_ref().all(|command| command.inspect(|(_, args)| assert!(args.len() >= 3)).is_ok());
+        commands.by_ref().all(|command| command.inspect(|(_, args)| assert!(is_whole(args))).is_ok());
     assert!(commands.next().is_none(), "an error ends the iteration");
     if is_accepted {
         let end = commands.position() as usize;
