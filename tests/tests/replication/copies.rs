@@ -4,6 +4,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use tests::ask::{ask, wait_for};
 use tests::cli::{self, succeeded, text};
 use tests::cluster::Cluster;
@@ -54,9 +55,11 @@ fn lose_a_write(cluster: &mut Cluster, is_running: bool, put_back: &str) -> (usi
     let a = cluster.leader();
     let (b, c) = ((a + 1) % 3, (a + 2) % 3);
     if is_running {
-        // Lets the files come to rest.
-        sleep(Duration::from_millis(600));
+        // `cp` fails if a file is renamed meanwhile.
+        cluster.signal(b, Signal::SIGSTOP);
         shell(cluster, b, "cp -a data copy");
+        cluster.signal(b, Signal::SIGCONT);
+        cluster.elect(a);
     } else {
         cluster.kill(b);
         shell(cluster, b, "cp -a data copy");
@@ -66,6 +69,8 @@ fn lose_a_write(cluster: &mut Cluster, is_running: bool, put_back: &str) -> (usi
     cluster.kill(c);
     cluster.run(a, "SET k new");
     cluster.settle();
+    let stamp = |name| std::fs::read(cluster.nodes[b].dir.join(name).join("stamp-recent")).ok();
+    wait_for("a newer stamp", || !is_running || stamp("data") != stamp("copy"));
     cluster.kill_all();
     shell(cluster, b, put_back);
     (a, b)
