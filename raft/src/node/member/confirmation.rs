@@ -59,6 +59,8 @@ fn has_durably(replica: &Replica, entry: Option<LogId>) -> bool {
 }
 
 async fn find_floor(replica: &Replica) -> Floor {
+    // The metrics have no membership until openraft's loop runs, and the configured members may be long gone.
+    let _ = replica.raft.with_raft_state(|_| ()).await;
     let own = standing(replica);
     let mut members: Members = own.membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect();
     if members.is_empty() {
