@@ -3,9 +3,10 @@
 #![allow(unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,38 +15,33 @@ use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script
 mod maker;
 pub use maker::ScriptGenerator;
 
-/// A `redis-server` process, killed on drop.
+/// A `redis-server` process, killed on drop. No wait for it has a time limit, because slow tests run at the lowest priority.
 pub struct Server {
     child: Child,
-    port: u16,
+    socket: PathBuf,
 }
-
-static STARTING: Mutex<()> = Mutex::new(());
 
 impl Server {
     pub fn start() -> Self {
-        // A port is not reserved until the server listens, so concurrent starts could pick the same one.
-        let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let name = format!("lua-{}-{}.sock", std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
+        let socket = std::env::temp_dir().join(name);
         let child = Command::new("redis-server")
-            .args(["--port", &port.to_string(), "--save", "", "--bind", "127.0.0.1", "--dir", "/tmp"])
+            .args(["--port", "0", "--save", "", "--dir", "/tmp", "--unixsocket"])
+            .arg(&socket)
             .stdout(Stdio::null())
             .spawn()
             .expect("redis-server must be installed: these tests compare with it");
-        let server = Self { child, port };
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < deadline, "redis-server does not answer");
-            std::thread::yield_now();
+        let mut server = Self { child, socket };
+        while UnixStream::connect(&server.socket).is_err() {
+            assert_eq!(server.child.try_wait().unwrap(), None, "redis-server has exited");
+            std::thread::sleep(Duration::from_millis(2));
         }
         server
     }
 
     pub fn connect(&self) -> Client {
-        let stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        Client { reader: BufReader::new(stream) }
+        Client { reader: BufReader::new(UnixStream::connect(&self.socket).unwrap()) }
     }
 }
 
@@ -53,11 +49,12 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+        let _ = std::fs::remove_file(&self.socket);
     }
 }
 
 pub struct Client {
-    reader: BufReader<TcpStream>,
+    reader: BufReader<UnixStream>,
 }
 
 impl Client {

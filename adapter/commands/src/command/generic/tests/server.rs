@@ -36,14 +36,14 @@ impl Server {
             .stdout(Stdio::null())
             .spawn()
             .expect("redis-server must be installed");
-        let process = Process(child);
-        for _ in 0..500 {
+        let mut process = Process(child);
+        loop {
             if let Ok(stream) = UnixStream::connect(&socket) {
                 return Self { connection: BufReader::new(stream), _process: process, _dir: dir };
             }
+            assert_eq!(process.0.try_wait().unwrap(), None, "redis-server has exited");
             std::thread::sleep(Duration::from_millis(20));
         }
-        panic!("redis-server does not listen");
     }
 
     /// Sends a command and returns the raw RESP reply.
