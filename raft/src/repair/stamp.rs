@@ -4,13 +4,14 @@
 //! the same content in other inodes, so its stamps no longer fit. A rename, a remount and a change of owner or mode keep
 //! both values. Device numbers and change times do not survive those, so they are not used.
 //!
-//! A copy that overwrites the files in place keeps their inodes. A running node therefore keeps replacing a stamp by a
-//! new file, which the content of an older one does not describe.
+//! A copy that overwrites the files in place keeps their inodes, but it truncates them. That frees the space which is
+//! reserved past the end of the extent file. Not every file system reserves space, so a running node also keeps replacing
+//! a stamp by a new file, which the content of an older one does not describe.
 //!
 //! A directory without stamps counts as the original. A snapshot of the file system or the disk cannot be recognized.
 //!
 //! ```text
-//! stamp := inode of the stamp | birth | inode of the extent file | birth | "\n"
+//! stamp := inode of the stamp | birth | inode of the extent file | birth | 1 if space is reserved, or 0 | "\n"
 //! ```
 //! Decimal numbers, separated by spaces. A birth time is in Unix nanoseconds, or 0 if the file system has none.
 
@@ -28,6 +29,8 @@ use crate::identity::EXTENT_FILE;
 pub(super) const DURABLE: &str = "stamp";
 /// Replaced as the log grows. It is not synced, so a power cut may leave it unreadable.
 pub(super) const RECENT: &str = "stamp-recent";
+/// The space reserved for the extent file, whose content takes one block.
+const RESERVED_BYTES: i64 = 64 * 1024;
 
 /// What distinguishes a file from its copies.
 #[derive(Clone, Copy)]
@@ -48,14 +51,24 @@ impl FileId {
     }
 }
 
+struct Stamp {
+    own: FileId,
+    extent: FileId,
+    has_reserved_space: bool,
+}
+
+fn has_reserved_space(extent: &Metadata) -> bool {
+    extent.blocks().cast_signed() * 512 >= RESERVED_BYTES
+}
+
 /// Whether the directory was copied since it was last stamped. Blocking.
 pub(crate) fn is_copy(data_dir: &Path) -> io::Result<bool> {
-    for stamp in [DURABLE, RECENT].map(|name| data_dir.join(name)) {
-        let Some([own, extent]) = read(&stamp)? else { continue };
-        for (recorded, path) in [(own, stamp), (extent, data_dir.join(EXTENT_FILE))] {
-            if !recorded.is(FileId::of(&fs::metadata(path)?)) {
-                return Ok(true);
-            }
+    for path in [DURABLE, RECENT].map(|name| data_dir.join(name)) {
+        let Some(stamp) = read(&path)? else { continue };
+        let (own, extent) = (fs::metadata(path)?, fs::metadata(data_dir.join(EXTENT_FILE))?);
+        let was_truncated = stamp.has_reserved_space && !has_reserved_space(&extent);
+        if was_truncated || !stamp.own.is(FileId::of(&own)) || !stamp.extent.is(FileId::of(&extent)) {
+            return Ok(true);
         }
     }
     Ok(false)
@@ -63,6 +76,12 @@ pub(crate) fn is_copy(data_dir: &Path) -> io::Result<bool> {
 
 /// Durably marks the directory as the original. Blocking.
 pub(crate) fn write(data_dir: &Path) -> io::Result<()> {
+    let extent = File::options().write(true).open(data_dir.join(EXTENT_FILE))?;
+    // The stamps record whether this has succeeded.
+    #[cfg(target_os = "linux")]
+    let _ =
+        nix::fcntl::fallocate(&extent, nix::fcntl::FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, RESERVED_BYTES);
+    extent.sync_all()?;
     renew(data_dir)?;
     let path = data_dir.join(DURABLE);
     prepare(data_dir, &path)?.sync_all()?;
@@ -78,19 +97,21 @@ pub(crate) fn renew(data_dir: &Path) -> io::Result<()> {
 
 /// Writes the file that will replace a stamp.
 fn prepare(data_dir: &Path, stamp: &Path) -> io::Result<File> {
-    let extent = FileId::of(&fs::metadata(data_dir.join(EXTENT_FILE))?);
+    let extent = fs::metadata(data_dir.join(EXTENT_FILE))?;
+    let (reserved, extent) = (u8::from(has_reserved_space(&extent)), FileId::of(&extent));
     let mut file = File::create(durable_file::unfinished(stamp))?;
     let own = FileId::of(&file.metadata()?);
-    file.write_all(format!("{} {} {} {}\n", own.inode, own.birth, extent.inode, extent.birth).as_bytes())?;
+    let line = format!("{} {} {} {} {reserved}\n", own.inode, own.birth, extent.inode, extent.birth);
+    file.write_all(line.as_bytes())?;
     Ok(file)
 }
 
 /// Returns `None` for a stamp that is missing or torn.
-fn read(stamp: &Path) -> io::Result<Option<[FileId; 2]>> {
+fn read(stamp: &Path) -> io::Result<Option<Stamp>> {
     let parse = |text: &str| {
         let mut numbers = text.strip_suffix('\n')?.split(' ').map(|number| number.parse().ok());
         let mut next = || Some(FileId { inode: numbers.next()??, birth: numbers.next()?? });
-        Some([next()?, next()?])
+        Some(Stamp { own: next()?, extent: next()?, has_reserved_space: numbers.next()?? == 1 })
     };
     match fs::read_to_string(stamp) {
         Ok(text) => Ok(parse(&text)),
@@ -106,8 +127,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs `before` and `after` in the parent of a stamped directory `d`, with a renewal in between.
-    fn is_copy_after(before: &str, after: &str) -> bool {
+    /// Runs `before` and `after` in the parent of a stamped directory `d`, with renewals in between.
+    fn is_copy_after(before: &str, renewals: usize, after: &str) -> bool {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("d");
         let shell = |script: &str| {
@@ -119,8 +140,7 @@ mod tests {
         shell("mkdir d; echo > d/log-extent");
         write(&directory).unwrap();
         shell(before);
-        // The second one may get the first inode again.
-        (0..2).for_each(|_| renew(&directory).unwrap());
+        (0..renewals).for_each(|_| renew(&directory).unwrap());
         shell(after);
         let found = is_copy(&directory).unwrap();
         assert_eq!(is_copy(&directory).unwrap(), found, "checking changes nothing");
@@ -138,11 +158,19 @@ mod tests {
             "tar -cC c . | tar -xC d",
             "cp -a c/. d",
             "cp -r c/. d",
+            "cat c/log-extent > d/log-extent",
             "mv c/log-extent d",
             "rm -r d; mv c d; : > d/stamp-recent",
         ] {
-            assert!(is_copy_after("cp -a d c", back), "{back}");
+            assert!(is_copy_after("cp -a d c", 0, back), "{back}");
         }
+    }
+
+    #[test]
+    fn a_renewal_reveals_a_copy_that_truncates_nothing() {
+        // The second renewal may get the first inode again.
+        let back = "for file in $(ls c); do dd if=c/$file of=d/$file conv=notrunc status=none; done";
+        assert!(is_copy_after("cp -a d c", 2, back));
     }
 
     #[test]
@@ -157,7 +185,7 @@ mod tests {
             "head -c 60 /dev/zero > d/stamp-recent",
             "rm d/stamp*",
         ] {
-            assert!(!is_copy_after(":", change), "{change}");
+            assert!(!is_copy_after(":", 2, change), "{change}");
         }
     }
 

@@ -69,8 +69,6 @@ fn lose_a_write(cluster: &mut Cluster, is_running: bool, put_back: &str) -> (usi
     cluster.kill(c);
     cluster.run(a, "SET k new");
     cluster.settle();
-    let stamp = |name| std::fs::read(cluster.nodes[b].dir.join(name).join("stamp-recent")).ok();
-    wait_for("a newer stamp", || !is_running || stamp("data") != stamp("copy"));
     cluster.kill_all();
     shell(cluster, b, put_back);
     (a, b)

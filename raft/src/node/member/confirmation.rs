@@ -18,7 +18,7 @@ use crate::report::alarms::Kind;
 use crate::types::{LogId, Members, Peer};
 
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// The shortest time between two stamps. A copy that is put back in place is recognized this long after the next write.
+/// The shortest time between two stamps.
 const STAMP_PAUSE: Duration = Duration::from_millis(250);
 
 /// Checks the directory. Call it before the member answers peers.
