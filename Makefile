@@ -355,12 +355,16 @@ fuzz: deps-build
 	done
 
 KVROCKS ?= $(HOME)/.cache/kiwi-raft/kvrocks
+# RedisRaft, whose module REDISRAFT_MODULE names, loads into Redis 7.2.
+REDIS72 ?= $(HOME)/.cache/kiwi-raft/redis72
 # Without BENCH, the engine's targets and then the comparison with other systems.
 bench: export RAFT_PROXY_BIN ?= $(OPTIMIZED)
 bench: export ROCKSDB ?= auto
 bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
 bench: export KVROCKS_BIN ?= $(KVROCKS)/bin/kvrocks
+bench: export REDISRAFT_SERVER ?= $(REDIS72)/bin/redis-server
 bench: build-dist deps-bench node servers
+	@[ -z "$(REDISRAFT_MODULE)" ] || [ -x $(REDISRAFT_SERVER) ] || scripts/conda-install $(REDIS72) redis-server=7.2
 	@[ -x $(KVROCKS_BIN) ] || scripts/conda-install $(KVROCKS) kvrocks
 	$(CARGO) build --release --locked --workspace --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)

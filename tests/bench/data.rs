@@ -21,10 +21,16 @@ impl Default for Data {
 const TEXT_BYTES: usize = 4 << 20;
 
 /// Values are slices of this text. It consists of random hexadecimal digits, so it compresses to half at best.
-static TEXT: LazyLock<Vec<u8>> = LazyLock::new(|| {
+static TEXT: LazyLock<String> = LazyLock::new(|| {
     let mut chance = Chance(1);
-    (0..TEXT_BYTES).map(|_| b"0123456789abcdef"[chance.next() as usize % 16]).collect()
+    (0..TEXT_BYTES).map(|_| char::from(b"0123456789abcdef"[chance.next() as usize % 16])).collect()
 });
+
+/// A value of this length, chosen by a random number.
+pub(crate) fn text(bytes: usize, random: u64) -> &'static str {
+    let from = random as usize % (TEXT_BYTES - bytes);
+    &TEXT[from..from + bytes]
+}
 
 /// A pseudorandom number generator chosen for speed, not quality.
 struct Chance(u64);
@@ -53,7 +59,6 @@ impl Keys {
     }
 
     pub(crate) fn value(&mut self) -> &'static [u8] {
-        let from = self.chance.next() as usize % (TEXT_BYTES - self.data.value);
-        &TEXT[from..from + self.data.value]
+        text(self.data.value, self.chance.next()).as_bytes()
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use conf::{Tls, TlsMode};
 use tempfile::TempDir;
-use tests::ask::retry;
+use tests::ask::{retry, wait_for};
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
@@ -90,6 +90,8 @@ pub(crate) const NAMES: [&str; 11] = [
 ];
 /// The system that those without a Kiwi are compared with.
 const LEADER: &str = "raft-proxy ×3, leader";
+/// The environment variable with the path of RedisRaft's module.
+pub(crate) const REDISRAFT_MODULE: &str = "REDISRAFT_MODULE";
 /// The options with which a Redis syncs each write.
 pub(crate) const ALWAYS_SYNC: [&str; 4] = ["--appendonly", "yes", "--appendfsync", "always"];
 
@@ -219,15 +221,22 @@ impl Systems {
         systems
     }
 
-    /// Starts three nodes with these settings, a Redis, and a Redis with two replicas, in this order.
-    pub(crate) fn beside_redis(settings: &[(&str, &str)]) -> Self {
+    /// Starts three nodes with these settings, and then their peers.
+    pub(crate) fn beside(settings: &[(&str, &str)], start_peers: impl FnOnce(&mut Self)) -> Self {
         let (cluster, system) = nodes(3, settings);
         let mut systems = Self::default();
         systems.systems.push(system);
         systems.clusters.push(cluster);
-        systems.start_stock("redis", Flavor::Redis8);
-        systems.start_replicated();
+        start_peers(&mut systems);
         systems
+    }
+
+    /// The peers are a Redis, and a Redis with two replicas, in this order.
+    pub(crate) fn beside_redis(settings: &[(&str, &str)]) -> Self {
+        Self::beside(settings, |systems| {
+            systems.start_stock("redis", Flavor::Redis8);
+            systems.start_replicated();
+        })
     }
 
     /// Starts three nodes of another binary, and then three of this one.
@@ -323,7 +332,7 @@ impl Systems {
         self.stocks.push(stock);
     }
 
-    fn start_replicated(&mut self) {
+    pub(crate) fn start_replicated(&mut self) {
         // A replica that falls behind must not save its work by a new snapshot.
         let start = |options: &[&str]| Stock::start(Flavor::Redis8, &[&ALWAYS_SYNC, options].concat());
         let primary = start(&["--client-output-buffer-limit", "replica", "0", "0", "0"]);
@@ -334,6 +343,28 @@ impl Systems {
         let (name, beside) = ("redis ×3, appendfsync always".to_owned(), LEADER.to_owned());
         self.systems.push(System { name, beside, ..system });
         self.stocks.extend([primary].into_iter().chain(replicas));
+    }
+
+    pub(crate) fn start_redisraft(&mut self) {
+        let module = std::env::var(REDISRAFT_MODULE).expect("REDISRAFT_MODULE names RedisRaft's module");
+        let module = fs::canonicalize(module).expect("REDISRAFT_MODULE exists");
+        let server = std::env::var("REDISRAFT_SERVER").expect("REDISRAFT_SERVER names a Redis 7.2");
+        let nodes = [(); 3].map(|()| {
+            // Without an address, a node would advertise another interface than the one that it listens on.
+            let options = ["--loadmodule", module.to_str().unwrap()];
+            let node =
+                Stock::start_program(server.as_ref(), Flavor::Redis7, TempDir::new().unwrap(), &options);
+            node.client().check(&[(&format!("CONFIG SET raft.addr 127.0.0.1:{}", node.port), "+OK")]);
+            node
+        });
+        let (port, mut leader) = (nodes[0].port, nodes[0].client());
+        leader.call_ok(&[b"RAFT.CLUSTER", b"INIT"]);
+        for (node, voters) in nodes[1..].iter().zip(["2", "3"]) {
+            node.client().call_ok(&[b"RAFT.CLUSTER", b"JOIN", format!("127.0.0.1:{port}").as_bytes()]);
+            wait_for("a voter", || leader.info("raft_num_voting_nodes") == voters);
+        }
+        self.systems.push(System::at(port, nodes.iter().map(Stock::pid).collect()));
+        self.stocks.extend(nodes);
     }
 
     fn start_etcd(&mut self) {

@@ -37,8 +37,10 @@ const ROWS: [(&str, &str); 5] = [
     ("cold MGET of four keys", "MGET s:{r} s:{other} s:{other} s:{other}"),
     ("cold APPEND", "APPEND s:{r} x"),
     ("cold HSET", "HSET h:{r} other {any}"),
-    ("cold SET", "SET s:{r} {value}"),
+    ("cold SET", SET),
 ];
+const SET: &str = "SET s:{r} {value}";
+const SYNCED_SET: &str = "synced cold SET";
 
 fn pids(cluster: &Cluster) -> Vec<u32> {
     (0..cluster.nodes.len()).map(|node| cluster.pid(node)).collect()
@@ -64,14 +66,15 @@ fn start_nodes(plan: &Plan, count: usize, more: &[(&str, &str)]) -> (Cluster, Ve
     (cluster, disks)
 }
 
-/// One Kvrocks with its defaults: no replica and no fsync.
-fn start_kvrocks(cluster: &Cluster) -> (Process, System, Disk) {
+/// One Kvrocks without a replica.
+fn start_kvrocks(cluster: &Cluster, syncs: bool) -> (Process, System, Disk) {
     let (dir, port) = (cluster.dir().join("kvrocks"), tests::ports::free());
     std::fs::create_dir(&dir).unwrap();
     let disk = Disk::new(dir.join("disk-fault"));
     let mut command = Command::new(std::env::var_os("KVROCKS_BIN").expect("KVROCKS_BIN names a Kvrocks"));
     command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--dir"]).arg(&dir);
     command.args(["--rocksdb.block_cache_size", "16", "--rocksdb.write_buffer_size", "4"]);
+    command.args(["--rocksdb.write_options.sync", if syncs { "yes" } else { "no" }]);
     command.env("LD_PRELOAD", Disk::build_shim(&dir)).envs([disk.variable()]);
     let process = Process::start(&mut command, &dir.join("output")).unwrap();
     wait_for("Kvrocks", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
@@ -96,16 +99,22 @@ fn read_tables(dir: &Path) {
 pub(super) fn measure(plan: &Plan, table: &mut Table) {
     if ROWS.iter().any(|(name, _)| plan.includes(name)) {
         // Only a single node has the cores to itself, as Kvrocks has and as each node has in production.
-        rates(plan, table, 1, "one node");
-        rates(plan, table, 3, "three nodes");
+        rates(plan, table, 1, false, "one node and one Kvrocks");
+        rates(plan, table, 3, false, "three nodes and one Kvrocks");
+    }
+    if plan.includes(SYNCED_SET) {
+        rates(plan, table, 1, true, "one node and one Kvrocks that syncs");
     }
     if plan.includes("pause") {
         pauses(plan, table);
     }
 }
 
-fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
-    let columns = [
+/// If Kvrocks syncs, its guarantee is the same, and the target is the ratio of the rates.
+fn rates(plan: &Plan, table: &mut Table, count: usize, syncs: bool, title: &str) {
+    let (rows, bound) =
+        if syncs { (&[(SYNCED_SET, SET)][..], Bound::AtLeast(1.5)) } else { (&ROWS[..], READS_IN_FLIGHT) };
+    let mut columns = [
         "Kvrocks per second",
         "its CPU µs",
         "its reads in flight",
@@ -114,11 +123,14 @@ fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
         "ratio",
         "reads in flight",
     ];
-    table.start(&format!("Cold data: {title} and one Kvrocks, 50 clients"), &columns);
+    if syncs {
+        columns.swap(5, 6);
+    }
+    table.start(&format!("Cold data: {title}, 50 clients"), &columns);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (cluster, disks) = start_nodes(plan, count, &[]);
-    let (_process, kvrocks, its_disk) = start_kvrocks(&cluster);
-    for (round, (name, text)) in ROWS.into_iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
+    let (_process, kvrocks, its_disk) = start_kvrocks(&cluster, syncs);
+    for (round, &(name, text)) in rows.iter().enumerate().filter(|(_, (name, _))| plan.includes(name)) {
         let text: &str = text.replace("{value}", &"w".repeat(VALUE_BYTES)).leak();
         let run = |system: &System, disk: &Disk| {
             settle(&[pids(&cluster), kvrocks.pids.clone()].concat());
@@ -135,12 +147,13 @@ fn rates(plan: &Plan, table: &mut Table, count: usize, title: &str) {
         let leader = cluster.leader();
         let nodes = System::at(cluster.nodes[leader].port, vec![cluster.pid(leader)]);
         let measured = run(&kvrocks, &its_disk).and_then(|(theirs, in_flight)| {
-            let (ours, value) = run(&nodes, &disks[leader])?;
+            let (ours, reads) = run(&nodes, &disks[leader])?;
             let ratio = ours.per_second / theirs.per_second;
-            let details = [theirs.per_second, theirs.cpu, in_flight, ours.per_second, ours.cpu, ratio];
+            let (detail, value) = if syncs { (reads, ratio) } else { (ratio, reads) };
+            let details = [theirs.per_second, theirs.cpu, in_flight, ours.per_second, ours.cpu, detail];
             Ok(Measured { details: details.map(figure).into(), value })
         });
-        table.row(name, READS_IN_FLIGHT, measured);
+        table.row(name, bound, measured);
     }
 }
 

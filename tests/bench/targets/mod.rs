@@ -1,6 +1,7 @@
 //! `--targets`: the performance targets of the storage engine. Each part prints a Markdown table with the measured
 //! value, the target, and whether the target is met.
 
+mod applications;
 mod bloom;
 mod bullmq;
 mod churn;
@@ -12,6 +13,7 @@ mod latency;
 mod paired;
 mod probe;
 mod rates;
+mod redisraft;
 mod scaling;
 mod stalls;
 mod table;
@@ -25,6 +27,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use crate::others::ExternalLoad;
+use crate::systems::REDISRAFT_MODULE;
 
 use self::table::Table;
 
@@ -41,6 +44,10 @@ enum Part {
     Churn,
     /// Throughput of three nodes, and the CPU time of the busiest, relative to a single and a replicated Redis.
     Rates,
+    /// Rounds of mixed commands, as libraries send them, relative to a replicated Redis with WAITAOF.
+    Applications,
+    /// SET and GET relative to the RedisRaft of REDISRAFT_MODULE. Without that, `all` omits it.
+    Redisraft,
     /// The latency of a write in round trips, with 10 ms and 100 ms between the nodes.
     RoundTrips,
     /// The pause of writes after a leader is killed.
@@ -166,6 +173,13 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Rates) {
         rates::measure(&plan, &mut table, &mut others);
+    }
+    if is_selected(Part::Applications) {
+        applications::measure(&plan, &mut table, &mut others);
+    }
+    let has_module = std::env::var_os(REDISRAFT_MODULE).is_some();
+    if options.targets.contains(&Part::Redisraft) || (has_module && is_selected(Part::Redisraft)) {
+        redisraft::measure(&plan, &mut table, &mut others);
     }
     if is_selected(Part::RoundTrips) {
         latency::round_trips(&plan, &mut table);

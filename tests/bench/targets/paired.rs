@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::Plan;
 use super::rates::{ROWS, Row, Sample, prepare, sample};
 use super::table::{Bound, Measured, Table, figure};
+use super::{Plan, applications};
 use crate::report::median;
 use crate::systems::Systems;
 
@@ -38,9 +38,9 @@ pub(super) fn baseline(plan: &Plan, program: &Path, table: &mut Table) {
         "Baseline: three nodes of each binary",
         &["CPU µs", "baseline", "rate, % lost", "CPU, % more"],
     );
-    for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
+    for row in ROWS.iter().copied().chain(applications::rows()).filter(|row| plan.includes(row.name)) {
         let systems = Systems::beside_baseline(program, &plan.settings());
-        table.row(row.name, Bound::AtMost(3.0), compare(plan, row, &systems, |_| 1));
+        table.row(row.name, Bound::AtMost(3.0), compare(plan, &row, &systems, |_| 1));
     }
 }
 

@@ -1,8 +1,8 @@
 //! The throughput and CPU time of three nodes beside Redis with `appendfsync always`, measured in turn: alone, with two
 //! replicas, and with these and `WAITAOF`.
 
-use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::cell::{Cell, OnceCell};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -23,16 +23,16 @@ use super::table::{Bound, Measured, Table, figure};
 use super::template::{self, FIRST};
 use super::wire::{Connection, Replies};
 
-const CLIENTS: usize = 50;
+pub(super) const CLIENTS: usize = 50;
 const PIPELINE: usize = 16;
 /// The number of keys, and of members of the sorted set.
-const ELEMENTS: u64 = 100_000;
+pub(super) const ELEMENTS: u64 = 100_000;
 /// The share of a sample's duration that runs before it, unmeasured.
 const WARM_UP: f64 = 0.2;
 
 pub(super) const STRINGS: Data = Data { keys: ELEMENTS, value: 100 };
-const HASHES: Setup = Setup::Fill("<<HSET hash:{e} name user{e} visits 1 seen {e};>>");
-const SORTED_SET: Setup = Setup::Fill("ZADD zset <<{e} member:{e}>>");
+const HASHES: Setup = Setup::Fill("<<HSET hash:{e} name user{e} visits 1 seen {e};>>", ELEMENTS);
+pub(super) const SORTED_SET: Setup = Setup::Fill("ZADD zset <<{e} member:{e}>>", ELEMENTS);
 
 /// The data that a row starts with.
 #[derive(Clone, Copy)]
@@ -40,28 +40,40 @@ pub(super) enum Setup {
     Empty,
     /// The keys of [`STRINGS`].
     Strings,
-    /// A template for [`ELEMENTS`] elements.
-    Fill(&'static str),
+    /// A Lua script, and no keys.
+    Script(&'static str),
+    /// A template for this many elements.
+    Fill(&'static str, u64),
     /// A template for this many elements, one of which each operation removes. Each sample starts with all of them, and
     /// ends early when they run out.
     Supply(&'static str, u64),
 }
 
 #[derive(Clone, Copy)]
-enum Request {
+pub(super) enum Request {
     /// An operation of the comparison with other systems.
     Operation(Operation, Data),
-    /// A template. `{r}` is one of the elements, `{any}` a random number, `{index}` and `{index+9}` are random ranks.
+    /// A template. At a `|`, a client without a pipeline waits for the replies before it sends more.
+    ///
+    /// | variable | value |
+    /// |---|---|
+    /// | `r`, `few` | one of the elements, and one of the first thousand |
+    /// | `other` | another element at each use |
+    /// | `index`, `index+9` | random ranks |
+    /// | `any` | a random number |
+    /// | `client` | an element that only this client uses |
+    /// | `id` | a number that never repeats, and rises for each client |
+    /// | `now`, `now-1s` | Unix times in milliseconds |
     Text(&'static str),
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
-    /// The minimum rate, relative to the replicated Redis.
-    target: f64,
+    /// The minimum rate, relative to the peer.
+    pub(super) target: f64,
     /// Each pipeline ends with a `WAITAOF` for one replica.
-    waits: bool,
+    pub(super) waits: bool,
     pub(super) clients: usize,
     pub(super) pipeline: usize,
     pub(super) setup: Setup,
@@ -74,7 +86,7 @@ impl Row {
         Self { name, pipeline: 1, request: Request::Text(text), ..NEW_KEYS }
     }
 
-    const fn one_client(self) -> Self {
+    pub(super) const fn one_client(self) -> Self {
         Self { clients: 1, ..self }
     }
 
@@ -83,11 +95,11 @@ impl Row {
     }
 }
 
-const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
+pub(super) const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
     Row { name, target, waits: false, clients: CLIENTS, pipeline: PIPELINE, setup, request }
 }
 
-const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
+pub(super) const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
     Row { name, target, waits: false, clients: CLIENTS, pipeline: 1, setup, request }
 }
 
@@ -103,7 +115,12 @@ pub(super) const ROWS: &[Row] = &[
     pipelined("LPUSH", 0.9, Setup::Empty, Request::Text("LPUSH list job:{any}")),
     pipelined("RPOP", 0.6, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list")),
     pipelined("XADD", 0.45, Setup::Empty, Request::Operation(Operation::XAdd, STRINGS)),
-    pipelined("SADD", 0.6, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}")),
+    pipelined(
+        "SADD",
+        0.6,
+        Setup::Fill("SADD set <<member:{e}>>", ELEMENTS),
+        Request::Text("SADD set member:{any}"),
+    ),
     pipelined("ZADD", 0.9, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")),
     pipelined("limiter script", 0.6, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)),
     pipelined("GET of 100 bytes", 0.85, Setup::Strings, Request::Operation(Operation::Get, STRINGS)),
@@ -179,10 +196,54 @@ fn compare(
     systems: &[System],
     others: &mut ExternalLoad,
 ) -> Result<Measured, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
     let waiting = &Row { waits: true, ..*row };
     let runs = [(&systems[0], row), (&systems[1], row), (&systems[2], row), (&systems[2], waiting)];
+    let [ours, single, replicated, waited] = &take_turns(plan, systems, runs, others)?;
+    let cells = [
+        rate(ours),
+        cpu(ours, 0),
+        cpu(ours, 1),
+        cpu(replicated, 0),
+        ratio(ours, single),
+        ratio(ours, waited),
+    ];
+    let details = std::iter::once(row.pipeline.to_string()).chain(cells.map(figure)).collect();
+    Ok(Measured { details, value: ratio(ours, replicated) })
+}
+
+/// The columns of [`compare_with_peer`].
+pub(super) const PEER_COLUMNS: &[&str] = &[
+    "per second",
+    "leader's CPU µs",
+    "follower's",
+    "peer per second",
+    "its leader's CPU µs",
+    "follower's",
+    "ratio",
+];
+
+/// Compares the first of two replicated systems with the second. Only the second gets the row's `WAITAOF`.
+pub(super) fn compare_with_peer(
+    plan: &Plan,
+    row: &Row,
+    systems: &[System],
+    others: &mut ExternalLoad,
+) -> Result<Measured, String> {
+    let runs = [(&systems[0], &Row { waits: false, ..*row }), (&systems[1], row)];
+    let samples = take_turns(plan, systems, runs, others)?;
+    let cells = samples.iter().flat_map(|samples| [rate(samples), cpu(samples, 0), cpu(samples, 1)]);
+    Ok(Measured { details: cells.map(figure).collect(), value: ratio(&samples[0], &samples[1]) })
+}
+
+/// Takes one sample of each run in every round.
+fn take_turns<const N: usize>(
+    plan: &Plan,
+    systems: &[System],
+    runs: [(&System, &Row); N],
+    others: &mut ExternalLoad,
+) -> Result<[Vec<Sample>; N], String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
     let mut samples = runs.map(|_| Vec::new());
     for round in 0..plan.rounds(5, 3) {
         for ((system, row), samples) in runs.into_iter().zip(&mut samples) {
@@ -200,17 +261,19 @@ fn compare(
             others.add(watch.end(systems));
         }
     }
-    let [ours, single, replicated, waited] = &samples;
-    let cpu = |samples: &[Sample], process: usize| {
-        median(samples.iter().map(|it| it.cpu_by_process[process]).collect())
-    };
-    let ratio = |redis: &[Sample]| {
-        median(ours.iter().zip(redis).map(|(ours, redis)| ours.per_second / redis.per_second).collect())
-    };
-    let rate = median(ours.iter().map(|sample| sample.per_second).collect());
-    let cells = [rate, cpu(ours, 0), cpu(ours, 1), cpu(replicated, 0), ratio(single), ratio(waited)];
-    let details = std::iter::once(row.pipeline.to_string()).chain(cells.map(figure)).collect();
-    Ok(Measured { details, value: ratio(replicated) })
+    Ok(samples)
+}
+
+fn rate(samples: &[Sample]) -> f64 {
+    median(samples.iter().map(|sample| sample.per_second).collect())
+}
+
+fn cpu(samples: &[Sample], process: usize) -> f64 {
+    median(samples.iter().map(|sample| sample.cpu_by_process[process]).collect())
+}
+
+fn ratio(ours: &[Sample], theirs: &[Sample]) -> f64 {
+    median(ours.iter().zip(theirs).map(|(ours, theirs)| ours.per_second / theirs.per_second).collect())
 }
 
 pub(super) fn prepare(port: u16, setup: Setup) -> Result<(), String> {
@@ -219,7 +282,10 @@ pub(super) fn prepare(port: u16, setup: Setup) -> Result<(), String> {
     match setup {
         Setup::Empty => {}
         Setup::Strings => resp::preload(port, STRINGS),
-        Setup::Fill(add) => connection.fill(add, FIRST..FIRST + ELEMENTS)?,
+        Setup::Script(script) => {
+            connection.exchange(&tests::raw::encode(&["SCRIPT", "LOAD", script].map(str::as_bytes)), 1)?;
+        }
+        Setup::Fill(add, count) => connection.fill(add, FIRST..FIRST + count)?,
         Setup::Supply(add, count) => {
             connection.run("FLUSHALL")?;
             connection.fill(add, FIRST..FIRST + count)?;
@@ -239,38 +305,46 @@ pub(super) async fn sample(
         clients.push(Client::connect(system.port(), row, round * row.clients + number).await);
     }
     let supply = if let Setup::Supply(_, count) = row.setup { count } else { u64::MAX };
-    let warm_up = drive(&mut clients, time.mul_f64(WARM_UP), (supply as f64 * WARM_UP) as u64).await?;
+    let (warm_up, _) = drive(&mut clients, time.mul_f64(WARM_UP), (supply as f64 * WARM_UP) as u64).await?;
     let used = || system.pids.iter().map(|pid| cpu_seconds(*pid));
-    let (began, before) = (Instant::now(), Vec::from_iter(used()));
-    let operations = drive(&mut clients, time, supply - warm_up).await? as f64;
+    let before = Vec::from_iter(used());
+    let (operations, per_second) = drive(&mut clients, time, supply - warm_up).await?;
     let cpu_by_process =
-        Vec::from_iter(used().zip(before).map(|(after, before)| (after - before) * 1e6 / operations));
+        Vec::from_iter(used().zip(before).map(|(after, before)| (after - before) * 1e6 / operations as f64));
     let cpu = cpu_by_process.iter().sum::<f64>() / cpu_by_process.len() as f64;
-    Ok(Sample { per_second: operations / began.elapsed().as_secs_f64(), cpu, cpu_by_process })
+    Ok(Sample { per_second, cpu, cpu_by_process })
 }
 
-/// Keeps all clients busy for `time`, or for `limit` operations. Returns how many operations they completed.
-async fn drive(clients: &mut [Client<'_>], time: Duration, limit: u64) -> Result<u64, String> {
-    let (end, sent) = (Instant::now() + time, &Cell::new(0));
+/// Keeps all clients busy for `time`, or for `limit` operations. Returns how many operations they completed, and the
+/// rate until the first client stopped. The last `WAITAOF` can take a second, because no later one makes the replicas
+/// report their sync.
+async fn drive(clients: &mut [Client<'_>], time: Duration, limit: u64) -> Result<(u64, f64), String> {
+    let (began, sent, completed, rate) = (Instant::now(), &Cell::new(0), &Cell::new(0), &OnceCell::new());
     let runs = clients.iter_mut().map(|client| async move {
         let pipeline = client.row.pipeline as u64;
-        while Instant::now() < end && sent.get() + pipeline <= limit {
-            sent.set(sent.get() + pipeline);
-            client.round_trip().await?;
+        while began.elapsed() < time && sent.get() + pipeline <= limit {
+            sent.update(|sent| sent + pipeline);
+            client.run_pipeline().await?;
+            completed.update(|completed| completed + pipeline);
         }
-        Ok::<(), String>(())
+        Ok::<f64, String>(*rate.get_or_init(|| completed.get() as f64 / began.elapsed().as_secs_f64()))
     });
-    try_join_all(runs).await?;
-    Ok(sent.get())
+    let rates = try_join_all(runs).await?;
+    Ok((completed.get(), rates[0]))
 }
 
 struct Client<'a> {
     row: &'a Row,
     stream: TcpStream,
     keys: Keys,
+    /// The variables `client` and `id`.
+    element: u64,
+    id: u64,
     replies: Replies,
     text: String,
+    /// The unsent commands, and their number.
     request: Vec<u8>,
+    commands: usize,
     buffer: Vec<u8>,
 }
 
@@ -287,44 +361,67 @@ impl<'a> Client<'a> {
             row,
             stream,
             keys,
+            element: FIRST + (seed % row.clients) as u64,
+            id: (seed as u64) << 32,
             replies,
             text: String::new(),
             request: Vec::new(),
+            commands: 0,
             buffer: vec![0; 64 * 1024],
         }
     }
 
-    async fn round_trip(&mut self) -> Result<(), String> {
-        self.request.clear();
-        (0..self.row.pipeline).for_each(|_| self.write_request());
-        if self.row.waits {
-            template::encode("WAITAOF 1 1 0", &mut self.request);
+    async fn run_pipeline(&mut self) -> Result<(), String> {
+        for _ in 0..self.row.pipeline {
+            match self.row.request {
+                Request::Operation(operation, _) => {
+                    operation.request(&mut self.request, &mut self.keys);
+                    self.commands += 1 + usize::from(operation == Operation::SetGet);
+                }
+                Request::Text(text) => self.run_template(text).await?,
+            }
         }
-        self.stream.write_all(&self.request).await.map_err(|error| error.to_string())?;
-        let is_pair = matches!(self.row.request, Request::Operation(Operation::SetGet, _));
-        let mut missing = self.row.pipeline * (1 + usize::from(is_pair)) + usize::from(self.row.waits);
-        while missing > 0 {
-            let read = self.stream.read(&mut self.buffer).await.map_err(|error| error.to_string())?;
-            missing -= self.replies.feed(&self.buffer[..read])?;
+        if self.row.waits {
+            self.commands += template::encode("WAITAOF 1 1 0", &mut self.request);
+        }
+        self.round_trip().await
+    }
+
+    /// Leaves the last part of the template unsent.
+    async fn run_template(&mut self, text: &str) -> Result<(), String> {
+        let (index, any) = (self.keys.next() % (ELEMENTS - 9), self.keys.next());
+        let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+        self.id += 1;
+        for (step, part) in text.split('|').enumerate() {
+            if step > 0 && self.row.pipeline == 1 {
+                self.round_trip().await?;
+            }
+            self.text.clear();
+            template::substitute(part, &mut self.text, |name| match name {
+                "r" => FIRST + index,
+                "few" => FIRST + index % 1000,
+                "other" => FIRST + self.keys.next() % ELEMENTS,
+                "index" => index,
+                "index+9" => index + 9,
+                "any" => any,
+                "client" => self.element,
+                "id" => self.id,
+                "now" => now(),
+                "now-1s" => now() - 1000,
+                _ => panic!("unknown variable {name}"),
+            });
+            self.commands += template::encode(&self.text, &mut self.request);
         }
         Ok(())
     }
 
-    fn write_request(&mut self) {
-        let text = match self.row.request {
-            Request::Operation(operation, _) => return operation.request(&mut self.request, &mut self.keys),
-            Request::Text(text) => text,
-        };
-        let (index, any) = (self.keys.next() % (ELEMENTS - 9), self.keys.next());
-        self.text.clear();
-        template::substitute(text, &mut self.text, |name| match name {
-            "r" => FIRST + index,
-            "other" => FIRST + self.keys.next() % ELEMENTS,
-            "any" => any,
-            "index" => index,
-            "index+9" => index + 9,
-            _ => panic!("unknown variable {name}"),
-        });
-        template::encode(&self.text, &mut self.request);
+    async fn round_trip(&mut self) -> Result<(), String> {
+        self.stream.write_all(&self.request).await.map_err(|error| error.to_string())?;
+        self.request.clear();
+        while self.commands > 0 {
+            let read = self.stream.read(&mut self.buffer).await.map_err(|error| error.to_string())?;
+            self.commands -= self.replies.feed(&self.buffer[..read])?;
+        }
+        Ok(())
     }
 }

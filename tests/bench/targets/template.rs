@@ -1,10 +1,12 @@
 //! Commands written as text.
 //!
 //! Semicolons separate commands and spaces separate arguments. `{name}` is a variable, unlike `{}`. The text between `<<` and `>>`
-//! is repeated for each element of a range, with the element in `{e}`.
+//! is repeated for each element of a range, with the element in `{e}`. `{500 bytes}` is a value of that length, which the
+//! variable `any` chooses.
 
-use std::fmt::Write;
 use std::ops::Range;
+
+use crate::data;
 
 /// The first element. All elements have nine digits, so their numeric and lexicographic orders are the same.
 pub(super) const FIRST: u64 = 100_000_000;
@@ -14,8 +16,12 @@ pub(super) fn substitute(template: &str, out: &mut String, mut value_of: impl Fn
     let mut rest = template;
     while let Some((text, tail)) = rest.split_once('{') {
         let (name, tail) = tail.split_once('}').expect("a variable ends with a brace");
-        if name.is_empty() { write!(out, "{text}{{}}") } else { write!(out, "{text}{}", value_of(name)) }
-            .unwrap();
+        out.push_str(text);
+        match name.strip_suffix(" bytes") {
+            Some(bytes) => out.push_str(data::text(bytes.parse().unwrap(), value_of("any"))),
+            None if name.is_empty() => out.push_str("{}"),
+            None => out.push_str(itoa::Buffer::new().format(value_of(name))),
+        }
         rest = tail;
     }
     out.push_str(rest);
@@ -32,7 +38,11 @@ pub(super) fn for_elements(template: &str, elements: Range<u64>, out: &mut Strin
         let (repeated, tail) = tail.split_once(">>").expect("a repetition is closed");
         substitute(text, out, outside);
         for element in elements.clone() {
-            substitute(repeated, out, |name| if name == "e" { element } else { outside(name) });
+            substitute(repeated, out, |name| match name {
+                "e" => element,
+                "any" => element * 7919,
+                _ => outside(name),
+            });
             out.push(' ');
         }
         rest = tail;
