@@ -11,11 +11,11 @@ use super::table::{Bound, Table};
 const SET: Request = Request::Operation(Operation::Set, STRINGS);
 const GET: Request = Request::Operation(Operation::Get, STRINGS);
 const ROWS: [Row; 5] = [
-    unpipelined("SET, 50 clients", 1.8, Setup::Strings, SET),
-    unpipelined("GET, 50 clients", 1.3, Setup::Strings, GET),
-    unpipelined("SET, one client", 1.1, Setup::Strings, SET).one_client(),
-    pipelined("SET, pipelines of 16", 2.0, Setup::Strings, SET),
-    pipelined("GET, pipelines of 16", 2.0, Setup::Strings, GET),
+    unpipelined("SET unpipelined", 1.8, Setup::Strings, SET),
+    unpipelined("GET unpipelined", 1.3, Setup::Strings, GET),
+    unpipelined("SET from one client", 1.1, Setup::Strings, SET).one_client(),
+    pipelined("SET in pipelines of 16", 2.0, Setup::Strings, SET),
+    pipelined("GET in pipelines of 16", 2.0, Setup::Strings, GET),
 ];
 
 pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut ExternalLoad) {
