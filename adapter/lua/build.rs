@@ -23,7 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     if !String::from_utf8_lossy(&archive).contains("lua_last_serial") {
         return Err("the C compiler has ignored CFLAGS".into());
     }
-    for header in ["deterministic", "interning", "vm_meter"] {
+    for header in ["deterministic", "interning", "string_hash", "vm_meter"] {
         println!("cargo::rerun-if-changed=src/{header}.h");
     }
     println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());

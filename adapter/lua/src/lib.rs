@@ -9,7 +9,8 @@
 //! back into scripts. `run` does the accounting. `text`, `json`, `msgpack`, `pack` and `bits` reimplement the libraries
 //! so that their work is metered. Three headers change Lua itself: `deterministic.h` removes the dependence on
 //! addresses, `vm_meter.h` counts the work whose time depends on its operands, and `interning.h` prevents collisions in
-//! the string table. `legacy`, `meters` and `bytecode::instrument` keep the counts of old log entries.
+//! the string table, with the hashes of `string_hash.h`. `legacy`, `meters` and `bytecode::instrument` keep the counts of
+//! old log entries.
 //!
 //! A script first runs in a warm Lua state, which is reused across scripts and allows only a little memory growth.
 //! Beyond that, the run fails with [`Failed::NeedsRoom`]. The caller then rolls back its effects and runs it again in a

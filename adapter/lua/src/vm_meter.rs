@@ -16,7 +16,7 @@ pub(crate) struct Reading {
 pub(crate) struct VmMeter(Table);
 
 impl VmMeter {
-    /// Marks the state as current for all C headers: collections then change no table, and interning is keyed.
+    /// Marks the state as current for all C headers: collections then change no table, and strings are hashed whole.
     pub(crate) fn install(lua: &Lua, stock: &Table) -> mlua::Result<Self> {
         let gauge = lua.create_table_from([("limit", 0)])?;
         lua.set_named_registry_value("gauge", &gauge)?;

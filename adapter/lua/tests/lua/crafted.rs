@@ -2,16 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
+use std::collections::HashMap;
+
 use script::{Api, CostModel, Failed, Interpreter, Limit, Limits, Reply, Script, StateKind};
 
 use crate::support::{StubHost, eval};
 
 const LIMIT: u64 = 1_000_000;
 const STOPPED: &str = "FAILED OverLimit(Instructions)";
-
-/// `same(i)` returns strings with the same hash in Lua, which skips every other byte at this length.
-const SAME: &str = "local tail = ('x'):rep(30) \
-                    local function same(i) return (('%06d'):format(i):gsub('.', '%0x')) .. tail end";
 
 fn interpreter(prices: CostModel, instructions: u64) -> Interpreter {
     Interpreter::new(Limits { instructions, prices, ..Limits::default() }).unwrap()
@@ -62,14 +60,18 @@ fn scanning_a_table_is_charged() {
 fn colliding_keys_are_charged() {
     // A number's hash is the sum of its halves.
     let numbers = "local function same(i) return 2 ^ 52 + i * (2 ^ 32 - 1) end";
-    for same in [numbers, SAME] {
+    let strings = format!(
+        "local all = '{}' local function same(i) return all:sub(30 * i - 29, 30 * i) end",
+        colliding(1800).concat()
+    );
+    for same in [numbers, &strings] {
         is_charged(&format!("{same} local t = {{}} for i = 1, 1800 do t[same(i)] = 1 end"));
         is_charged(&format!(
             "{same} local t, absent = {{}}, same(301) for i = 1, 300 do t[same(i)] = 1 end \
              for _ = 1, 2e4 do local value = t[absent] end"
         ));
     }
-    let keys = (0..2500).map(|i| format!(r#""{}":1"#, colliding(i))).collect::<Vec<_>>().join(",");
+    let keys = colliding(2500).iter().map(|key| format!(r#""{key}":1"#)).collect::<Vec<_>>().join(",");
     is_charged(&format!("cjson.decode('{{{keys}}}')"));
     is_charged(
         "local t = {} for _ = 1, 98 do t = setmetatable({}, {__index = t}) end \
@@ -77,9 +79,26 @@ fn colliding_keys_are_charged() {
     );
 }
 
-/// The same as `same` in [`SAME`].
-fn colliding(i: usize) -> String {
-    format!("{i:06}").chars().flat_map(|digit| [digit, 'x']).chain(['x'; 30]).collect()
+/// Strings of 30 bytes with the same hash. Each pair of bytes is one of two that lead Lua's hash to the same state.
+fn colliding(count: usize) -> Vec<String> {
+    let step = |hash: u32, byte: u8| hash ^ (hash << 5).wrapping_add(hash >> 2).wrapping_add(byte.into());
+    let letters = || (b'0'..=b'z').filter(u8::is_ascii_alphanumeric);
+    let (mut hash, mut choices) = (30, Vec::new());
+    while choices.len() < 15 {
+        let mut seen = HashMap::new();
+        let collision = letters().flat_map(|a| letters().map(move |b| [a, b])).find_map(|pair| {
+            let next = step(step(hash, pair[1]), pair[0]);
+            seen.insert(next, pair).map(|other| (next, [pair, other]))
+        });
+        let (next, pairs) = collision.unwrap();
+        hash = next;
+        // Lua hashes a string from its end.
+        choices.insert(0, pairs);
+    }
+    let string = |i: usize| {
+        choices.iter().enumerate().flat_map(|(bit, pairs)| pairs[i >> bit & 1]).map(char::from).collect()
+    };
+    (0..count).map(string).collect()
 }
 
 #[test]
@@ -95,7 +114,7 @@ fn one_operation_ends_soon_after_the_limit() {
     }
 }
 
-/// In one bucket, they would take 45 billion comparisons.
+/// Lua's own hash skips every other byte of these. In one bucket, they would take 45 billion comparisons.
 #[test]
 fn strings_with_the_same_hash_are_interned_apart() {
     let script = "local t, tail = {}, ('x'):rep(30) for i = 0, 299999 do \
@@ -231,7 +250,7 @@ fn the_fields_of_an_error_are_read_within_the_memory_limit() {
 
 #[test]
 fn compiling_is_bounded() {
-    let constants = (0..22_000).map(|i| format!("'{}',", colliding(i))).collect::<String>();
+    let constants = colliding(22_000).iter().map(|text| format!("'{text}',")).collect::<String>();
     let locals = format!("local {} return function() ", ["a"; 199].join(","));
     let names = format!("{}{}{}", locals.repeat(90), "b=b ".repeat(50_000), "end ".repeat(90));
     let compile = |source: String| {
