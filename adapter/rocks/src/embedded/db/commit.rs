@@ -113,6 +113,7 @@ impl Store {
         if rows.is_empty() {
             return Ok(());
         }
+        self.row_cache.announce_write(&self.db);
         let mut batch = WriteBatch::default();
         for (family, place, value) in rows {
             self.put(&mut batch, *family, place, value)?;
@@ -163,6 +164,7 @@ impl Store {
             self.announce(&state);
             self.note_deadlines(&commits, &effects)?;
             self.write_sets.add(is_cleared, &ranges, &effects);
+            self.row_cache.announce_write(&self.db);
             ranges.iter().for_each(|range| self.row_cache.deleted(range));
             self.update_cache(&effects, false);
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
@@ -290,6 +292,7 @@ impl Store {
         let is_flush_due = sealed.is_flush_due;
         // Release the reference, so that the cache can reuse the pages for later reads.
         drop(sealed);
+        self.row_cache.announce_write(&self.db);
         self.write_tracked(batch, dirty)?;
         self.update_cache(&rows.effects, true);
         self.layers.lock().sealed = None;

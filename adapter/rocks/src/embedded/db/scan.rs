@@ -14,7 +14,7 @@ use crate::embedded::db::effects::Effects;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::merge::Merge;
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::row_cache::RowCache;
+use crate::embedded::db::row_cache::{NEWEST, RowCache};
 use crate::embedded::db::rows::Layers;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
@@ -58,17 +58,35 @@ impl Store {
         if let Some(effect) = layers.get(family, key) {
             return Ok(effect.value.as_deref().map(decode));
         }
-        if !RowCache::covers(family, key) {
-            return self.newest(family, key, on_miss, decode);
-        }
-        let row = RowKey::of(key);
-        if let Some(value) = self.row_cache.get(family, &row) {
+        self.stored_row(None, family, key, on_miss, decode)
+    }
+
+    /// Looks up a committed row in the row cache and then in RocksDB, at the snapshot if there is one. The row must not have
+    /// been buffered when the snapshot was taken. Without a snapshot it must not be buffered now, and no run may be
+    /// committed meanwhile.
+    pub(crate) fn stored_row<T>(
+        &self,
+        snapshot: Option<&Snapshot<'_>>,
+        family: Family,
+        key: &[u8],
+        on_miss: OnMiss<'_>,
+        decode: impl FnOnce(&[u8]) -> T,
+    ) -> Outcome<Option<T>> {
+        let row = RowCache::covers(family, key).then(|| RowKey::of(key));
+        let sequence = snapshot.map_or(NEWEST, Snapshot::sequence_number);
+        if let Some(value) = row.as_ref().and_then(|row| self.row_cache.get(family, row, sequence)) {
             return Ok(Some(decode(&value)));
         }
-        self.newest(family, key, on_miss, |value| {
-            self.row_cache.insert(family, row, value);
+        let decode = |value: &[u8]| {
+            if let Some(row) = row {
+                self.row_cache.insert(family, row, value, sequence);
+            }
             decode(value)
-        })
+        };
+        match snapshot {
+            Some(_) => self.get(snapshot, family, key, decode),
+            None => self.newest(family, key, on_miss, decode),
+        }
     }
 
     /// Visits the rows of a range. `layers` come newest first. Returns whether the visitor stopped the scan.

@@ -77,6 +77,8 @@ enum Isolation<'s> {
     Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
     /// A snapshot for reading all content.
     Walk(&'s SharedSnapshot),
+    /// A snapshot that lacks the buffered rows.
+    Unbuffered(Box<(Snapshot<'s>, State)>),
 }
 
 struct Detached<'s> {
@@ -207,8 +209,8 @@ impl<'s> View<'s> {
 
     /// The rows as of the last time that the buffer was written. The view has no valid state.
     pub(crate) fn without_buffer(store: &'s Store) -> Self {
-        let snapshot = OnceCell::from(Box::new((store.raw_snapshot(), State::default())));
-        Self::isolated(store, 0, ViewBudget::Unhurried, Isolation::Snapshot(snapshot))
+        let snapshot = Box::new((store.raw_snapshot(), State::default()));
+        Self::isolated(store, 0, ViewBudget::Unhurried, Isolation::Unbuffered(snapshot))
     }
 
     /// Sets what happens instead of a wait for a slow disk.
@@ -251,6 +253,7 @@ impl<'s> StoreReader<'s> {
             Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => Ok(None),
             Isolation::Detached(detached) => Ok(Some((&detached.snapshot, &detached.state))),
             Isolation::Walk(snapshot) => Ok(Some((snapshot.rows(), snapshot.state()))),
+            Isolation::Unbuffered(taken) => Ok(Some((&taken.0, &taken.1))),
             Isolation::Snapshot(cell) => {
                 let pinned = match cell.get() {
                     Some(pinned) => pinned,
@@ -335,12 +338,14 @@ impl Reader for StoreReader<'_> {
                 None if family == Family::Meta => return Err(Stop::Pending),
                 None => {}
             },
-            (Isolation::Snapshot(_) | Isolation::Walk(_), _) => {}
+            (Isolation::Snapshot(_), _) => {}
+            // A walk would evict the clients' rows from the row cache, which is not valid without the buffer.
+            (Isolation::Walk(_) | Isolation::Unbuffered(_), _) => {
+                return self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode);
+            }
         }
-        let found = match self.snapshot()? {
-            Some((snapshot, _)) => self.store.get(Some(snapshot), family, key, decode)?,
-            None => self.store.newest(family, key, self.on_miss, decode)?,
-        };
+        let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
+        let found = self.store.stored_row(snapshot, family, key, self.on_miss, decode)?;
         self.check_ids()?;
         Ok(found)
     }
@@ -372,7 +377,7 @@ impl Reader for StoreReader<'_> {
     ) -> Outcome<Flow> {
         let scan = Scan { family, range, direction };
         match (&self.isolation, family) {
-            (Isolation::Snapshot(_) | Isolation::Walk(_), _) => {
+            (Isolation::Snapshot(_) | Isolation::Walk(_) | Isolation::Unbuffered(_), _) => {
                 let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
                 if self.is_walk() && family == Family::Meta && direction == Direction::Forward {
                     return walk::scan_records(self.store, snapshot, range, visit);
