@@ -7,6 +7,33 @@
 
 #include "string_hash.h"
 
+/*
+** A string has room for one hash, and most strings never become keys. So it holds its hash in the string table, and has
+** this bit of `marked` set, until a table needs the other. Its creation has paid for both.
+*/
+#define INTERNING_HASH_BIT 7
+
+#ifdef ltable_c
+
+static __attribute__((noinline, cold)) void set_table_hash(TString *string) {
+  string->tsv.hash = table_hash(getstr(string), string->tsv.len);
+  resetbit(string->tsv.marked, INTERNING_HASH_BIT);
+}
+
+static inline unsigned hash_string_key(unsigned *field) {
+  TString *string = (TString *)((char *)field - offsetof(TString, tsv.hash));
+  if (testbit(string->tsv.marked, INTERNING_HASH_BIT)) set_table_hash(string);
+  return *field;
+}
+
+static inline unsigned hash_boolean_key(const int *field) { return *field; }
+
+/* A table passes this the field with a string's hash, or with a boolean. */
+#undef lmod
+#define lmod(field, size) (_Generic((field), unsigned: hash_string_key, int: hash_boolean_key)(&(field)) & ((size) - 1))
+
+#endif
+
 #ifdef lapi_c
 
 /* LUA_GCSETSTEPMUL, which lua.h defines only after this file. */
@@ -45,7 +72,12 @@ static _Thread_local struct {
   bool is_drawn;
 } secret __attribute__((tls_model("initial-exec")));
 
-/* A string has no room for a second hash, so this reads them all. A run could repeat that if the table shrank. */
+static unsigned interning_hash(const TString *string) {
+  if (testbit(string->tsv.marked, INTERNING_HASH_BIT)) return string->tsv.hash;
+  return keyed_hash(&secret.key, getstr(string), string->tsv.len);
+}
+
+/* This reads all strings that have been keys. A run could repeat that if the table shrank. */
 static void stock_resize_strings(lua_State *L, int size);
 void luaS_resize(lua_State *L, int size) {
   stringtable *strings = &G(L)->strt;
@@ -60,7 +92,7 @@ void luaS_resize(lua_State *L, int size) {
   memset(buckets, 0, size * sizeof *buckets);
   for (int at = 0; at < strings->size; at++) {
     for (GCObject *string = strings->hash[at], *next; string != NULL; string = next) {
-      GCObject **bucket = &buckets[lmod(keyed_hash(&secret.key, getstr(&string->ts), string->ts.tsv.len), size)];
+      GCObject **bucket = &buckets[lmod(interning_hash(&string->ts), size)];
       next = string->gch.next;
       string->gch.next = *bucket;
       *bucket = string;
@@ -82,10 +114,10 @@ TString *luaS_newlstr(lua_State *L, const char *text, size_t length) {
     if (isdead(G(L), known)) changewhite(known);
     return &known->ts;
   }
-  /* `newlstr` would grow the table by `table_hash`. */
+  /* `newlstr` would take each string's hash for that of the string table. */
   if (strings->nuse >= (lu_int32)strings->size && strings->size <= MAX_INT / 2) luaS_resize(L, 2 * strings->size);
   TString *string = newlstr(L, text, length, hash);
-  string->tsv.hash = table_hash(text, length);
+  l_setbit(string->tsv.marked, INTERNING_HASH_BIT);
   return string;
 }
 
