@@ -37,6 +37,8 @@ pub const WITH_WHOLE_REFUSALS: u16 = 8;
 pub const WITH_FREE_DISCARDS: u16 = 8;
 /// An edit of a few elements in a list takes bounded memory.
 pub const WITH_BOUNDED_SHIFTS: u16 = 8;
+/// A large JSON document is stored as a tree.
+pub const WITH_JSON_TREES: u16 = 8;
 /// `XREADGROUP` returns a consumer's whole history.
 pub const WITH_WHOLE_HISTORY: u16 = 8;
 /// The delivery and activity times of streams are Unix times in commands and payloads, instead of log times.

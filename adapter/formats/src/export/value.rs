@@ -13,7 +13,9 @@ use adapter_commands::command::generic::rdb::stream_encoder::StreamEncoder;
 use adapter_commands::command::generic::rdb::writer::{put_length, put_score, put_string, put_time};
 use adapter_commands::command::generic::rdb::{bloom, vector_set};
 use adapter_commands::command::generic::rdb::{json, types};
+use adapter_commands::command::json::text_of_records;
 use adapter_commands::command::vector::records::Record;
+use bytes::Bytes;
 
 use super::{Plan, StreamFormat, Summary, Target};
 
@@ -51,6 +53,8 @@ pub(super) struct Value {
     stream: Option<Box<StreamEncoder>>,
     vectors: Option<vector_set::Encoder>,
     filter: Option<bloom::Encoder>,
+    /// The records of a JSON document. They are not in the order of its text.
+    document: Vec<(Vec<u8>, Bytes)>,
 }
 
 impl Value {
@@ -69,6 +73,7 @@ impl Value {
             discarded: (0, 0),
             vectors: None,
             filter: None,
+            document: Vec::new(),
             stream: (kind == Kind::Stream).then(|| {
                 Box::new(StreamEncoder::new(
                     stream_format,
@@ -96,7 +101,13 @@ impl Value {
                 self.field_deadlines += 1;
                 self.add_field(field, value, self.target.has_field_deadlines().then_some(deadline));
             }
-            Item::Record(_, chunk) if self.kind == Kind::Json => self.add(Item::Chunk(chunk))?,
+            Item::Record(name, stored) if self.kind == Kind::Json => {
+                self.document.push((name.to_vec(), Bytes::copy_from_slice(stored)));
+            }
+            Item::EndKey if self.kind == Kind::Json => {
+                let text = text_of_records(std::mem::take(&mut self.document))?;
+                self.add(Item::Chunk(&text))?;
+            }
             Item::Record(name, stored) if self.kind == Kind::VectorSet => {
                 match (Record::decode(name, stored)?, &mut self.vectors) {
                     (Record::Head(layout), vectors) => *vectors = Some(vector_set::Encoder::new(layout)),

@@ -1,49 +1,56 @@
-//! Documents in a keyspace: the compact text in numbered chunks, which are the records of a [`Kind::Json`] key.
+//! Documents in a keyspace. The records of a [`Kind::Json`] key are a [`tree`], or the compact text in numbered chunks.
+
+use std::borrow::Cow;
 
 use adapter_api::error::Outcome;
 use adapter_api::events::Class;
-use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, STREAM_END, STREAM_ENTRY};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind};
 use adapter_api::read_memory;
-use serde_json::Value;
+use bytes::Bytes;
+use serde_json::{Map, Value};
 
 use super::budget::{Budget, MAX_BYTES, MAX_VALUES, TOO_LARGE};
 use super::cbor;
-use super::format::{Style, Writer};
+use super::format::{Style, Writer, compact};
 use super::parse::Parsed;
+use super::path::Path;
+use super::records::{Records, chunk_name};
+use super::tree::{self, Header, Omitted, Part, Window};
 use crate::command::arg::meta_of;
+use crate::command::legacy;
 
 /// Bytes of every chunk but the last.
 const CHUNK: usize = 16 * 1024;
 /// The memory of a parsed document, for each byte of its text and at most.
 const PARSED_PER_BYTE: u64 = 16;
 const MAX_PARSED_BYTES: u64 = 512 << 20;
-
-fn chunk_name(number: u64) -> [u8; 5] {
-    let [a, b, c, d] = (number as u32).to_be_bytes();
-    [STREAM_ENTRY, a, b, c, d]
-}
+/// A command with more paths loads the whole document, so that it does not parse the same values too often.
+pub(super) const MAX_WINDOWS: usize = 256;
 
 /// The compact text of the document at `key`, which must be a JSON key.
 pub fn text(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
-    let mut text = Vec::new();
-    match keyspace.meta(key)?.map_or(0, |meta| meta.len) {
-        // A lookup is cheaper than a scan.
-        1 => text.extend_from_slice(&keyspace.stream_get(key, &chunk_name(0))?.unwrap_or_default()),
-        _ => {
-            keyspace.stream_visit(key, &chunk_name(0), STREAM_END, Direction::Forward, &mut |_, chunk| {
-                text.extend_from_slice(chunk);
-                Flow::Continue(())
-            })?
-        }
-    }
-    Ok(text)
+    tree::text(&mut Records::new(keyspace, key))
 }
 
-/// The length of the document's compact text, computed from the last chunk alone.
+/// The compact text of the document that consists of these records, by name.
+pub fn text_of_records(all: impl IntoIterator<Item = (Vec<u8>, Bytes)>) -> Outcome<Vec<u8>> {
+    let mut records = Records::default();
+    records.stored.extend(all);
+    tree::text(&mut records)
+}
+
+/// The length of the document's compact text, computed from the last chunk or the header alone.
 pub(crate) fn stored_len(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<u64> {
     let full = keyspace.meta(key)?.map_or(0, |meta| meta.len.saturating_sub(1));
-    let last = keyspace.stream_get(key, &chunk_name(full))?.unwrap_or_default();
-    Ok(full * CHUNK as u64 + last.len() as u64)
+    let mut records = Records::new(keyspace, key);
+    Ok(match records.get(&chunk_name(full))? {
+        Some(last) => full * CHUNK as u64 + last.len() as u64,
+        None => Header::read(&mut records)?.map_or(0, |header| header.bytes as u64),
+    })
+}
+
+fn check_limits(bytes: usize, values: usize) -> Outcome<()> {
+    if values > MAX_VALUES || bytes > MAX_BYTES { Err(TOO_LARGE) } else { Ok(()) }
 }
 
 /// The compact text of a document that is within the limits.
@@ -65,93 +72,188 @@ impl Text {
     fn of(value: &Value, budget: &mut Budget) -> Outcome<Self> {
         let mut writer = Writer::new(Style::default(), budget);
         writer.value(value)?;
-        if writer.values > MAX_VALUES || writer.text.len() > MAX_BYTES {
-            return Err(TOO_LARGE);
-        }
+        check_limits(writer.text.len(), writer.values)?;
         Ok(Self(writer.text))
-    }
-
-    /// Loads the text at `key`. Returns `None` if the key does not exist.
-    pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
-        if meta_of(keyspace, key, Kind::Json)?.is_none() {
-            return Ok(None);
-        }
-        let text = text(keyspace, key)?;
-        budget.spend_bytes(text.len())?;
-        Ok(Some(Self(text)))
     }
 
     pub fn into_bytes(self) -> Vec<u8> {
         self.0
     }
 
-    pub(super) fn to_value(&self, budget: &mut Budget) -> Outcome<Value> {
-        read_memory::prepare((self.0.len() as u64 * PARSED_PER_BYTE).min(MAX_PARSED_BYTES))?;
-        Ok(Parsed::new(&self.0, budget)?.value)
-    }
-
     /// Stores the text at `key`, which must be missing or a JSON key. The TTL is preserved.
     pub(crate) fn store(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
-        self.store_over(keyspace, key, &Self::default())
+        self.store_over(keyspace, key, Records::default())
     }
 
-    /// Like `store`, but skips the chunks that are unchanged from `old`, the key's current text.
-    fn store_over(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], old: &Self) -> Outcome<()> {
-        let (had, has) =
-            (keyspace.meta(key)?.map_or(0, |meta| meta.len), self.0.len().div_ceil(CHUNK) as u64);
-        keyspace.records_save(key, Kind::Json, has)?;
-        let mut old = old.0.chunks(CHUNK);
-        for (number, chunk) in (0..).zip(self.0.chunks(CHUNK)) {
-            if number >= had {
-                keyspace.stream_insert(key, &chunk_name(number), chunk)?;
-            } else if old.next() != Some(chunk) {
-                keyspace.stream_put(key, &chunk_name(number), chunk)?;
-            }
+    /// Like `store`, but skips the records that are unchanged. `old` has either all of the key's records or none.
+    fn store_over(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        key: &[u8],
+        mut old: Records<'static>,
+    ) -> Outcome<()> {
+        let len = keyspace.meta(key)?.map_or(0, |meta| meta.len);
+        if old.stored.is_empty() && may_be_tree(keyspace, len) {
+            let mut records = Records::new(keyspace, key);
+            records.read_all()?;
+            old = records.detach();
+        } else if old.stored.is_empty() {
+            // The names of chunks are known without a read. No new chunk is empty.
+            old.stored.extend((0..len).map(|number| (chunk_name(number), Bytes::new())));
         }
-        (has..had).try_for_each(|number| keyspace.stream_remove(key, &chunk_name(number)))
+        let mut records = old.cleared();
+        if tree::suits(&self.0) && !legacy::lacks_json_trees(keyspace) {
+            tree::build(&mut records, &self.0)?;
+        } else {
+            (0..)
+                .zip(self.0.chunks(CHUNK))
+                .for_each(|(number, chunk)| records.put(chunk_name(number), chunk.to_vec()));
+        }
+        records.commit(keyspace, key, len)
     }
 }
 
-/// A document that a command works on.
-pub(super) struct Document {
-    pub(super) root: Value,
-    /// The stored text; empty if it was not loaded.
-    stored: Text,
+/// Whether a key with this many records may be a tree.
+fn may_be_tree(keyspace: &dyn Keyspace, len: u64) -> bool {
+    len > 1 && !legacy::lacks_json_trees(keyspace)
 }
 
-impl Document {
+/// A document that a command works on. Of a tree, only what one path needs is loaded at a time.
+pub(super) struct Document<'a> {
+    /// What [`Self::load`] has loaded.
+    pub(super) root: Value,
+    records: Records<'a>,
+    state: State,
+}
+
+enum State {
+    /// The stored text, which has not been parsed yet.
+    Text(Vec<u8>),
+    /// `root` is the whole document.
+    Whole,
+    Tree {
+        header: Header,
+        /// What `root` is, with the bytes and values that it had.
+        window: Option<(Window, (usize, usize))>,
+        /// The number of paths so far.
+        paths: usize,
+    },
+}
+
+impl<'a> Document<'a> {
     /// A new document, which replaces any existing one when saved.
     pub(super) fn new(root: Value) -> Self {
-        Self { root, stored: Text::default() }
+        Self { root, records: Records::default(), state: State::Whole }
     }
 
-    /// Loads and parses the document at `key`. Returns `None` if the key does not exist.
-    pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
-        let Some(stored) = Text::load(keyspace, key, budget)? else { return Ok(None) };
-        Ok(Some(Self { root: stored.to_value(budget)?, stored }))
+    /// Opens the document at `key`. Returns `None` if the key does not exist.
+    pub(super) fn open(
+        keyspace: &'a dyn Keyspace,
+        key: &'a [u8],
+        budget: &mut Budget,
+    ) -> Outcome<Option<Self>> {
+        let Some(meta) = meta_of(keyspace, key, Kind::Json)? else { return Ok(None) };
+        let mut records = Records::new(keyspace, key);
+        let header = if may_be_tree(keyspace, meta.len) { Header::read(&mut records)? } else { None };
+        let state = match header {
+            Some(header) => State::Tree { header, window: None, paths: 0 },
+            None => State::Text(read_text(&mut records, budget)?),
+        };
+        Ok(Some(Self { root: Value::Null, records, state }))
     }
 
-    /// Checks the limits. Nothing is written yet.
-    pub(super) fn finish(self, budget: &mut Budget) -> Outcome<Change> {
-        Ok(Change { new: Text::of(&self.root, budget)?, old: self.stored })
+    pub(super) fn is_tree(&self) -> bool {
+        matches!(self.state, State::Tree { .. })
     }
+
+    /// The compact text of a document that has not been changed.
+    pub(super) fn into_text(mut self, budget: &mut Budget) -> Outcome<Vec<u8>> {
+        if let State::Text(text) = self.state { Ok(text) } else { read_text(&mut self.records, budget) }
+    }
+
+    /// Loads a `part` of the values at a path. Returns their path from `root`, and what is omitted of them.
+    pub(super) fn load<'p, 't>(
+        &mut self,
+        path: &'p Path<'t>,
+        part: Part<'_>,
+        budget: &mut Budget,
+    ) -> Outcome<(Cow<'p, Path<'t>>, Omitted)> {
+        if let State::Tree { header, window: loaded, paths } = &mut self.state {
+            (self.root, *paths) = (Value::Null, *paths + 1);
+            let is_narrow = *paths == 1 || *paths <= MAX_WINDOWS && path.is_singular();
+            if is_narrow && let Some(window) = Window::find(&mut self.records, header, path, part, budget)? {
+                let text = window.text(&mut self.records)?;
+                let parsed = parse_stored(&text, budget)?;
+                let rest = path.within(window.depth);
+                let omitted = if rest.is_root() { window.omitted() } else { Omitted::default() };
+                (self.root, *loaded) = (parsed.value, Some((window, (text.len(), parsed.values))));
+                return Ok((Cow::Owned(rest), omitted));
+            }
+            self.state = State::Text(read_text(&mut self.records, budget)?);
+        }
+        if let State::Text(text) = &self.state {
+            (self.root, self.state) = (parse_stored(text, budget)?.value, State::Whole);
+        }
+        Ok((Cow::Borrowed(path), Omitted::default()))
+    }
+
+    /// Whether the document has become an empty array or object.
+    pub(super) fn is_empty(&self) -> bool {
+        let has_more = matches!(&self.state, State::Tree { window: Some((window, _)), .. }
+            if window.depth > 0 || window.omitted().total > 0);
+        !has_more
+            && (self.root.as_array().is_some_and(Vec::is_empty)
+                || self.root.as_object().is_some_and(Map::is_empty))
+    }
+
+    /// Keeps the changes to `root`, so that another path can be loaded.
+    pub(super) fn keep(&mut self, budget: &mut Budget) -> Outcome<()> {
+        if let State::Tree { header, window, .. } = &mut self.state
+            && let Some((window, size)) = window.take()
+        {
+            window.replace(&mut self.records, header, size, &compact(&self.root.take(), budget)?)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the limits of a document that has been loaded. Nothing is written yet.
+    pub(super) fn finish(mut self, budget: &mut Budget) -> Outcome<Change> {
+        self.keep(budget)?;
+        let text = match &self.state {
+            State::Tree { header, .. } => check_limits(header.bytes, header.values).map(|()| None)?,
+            State::Text(_) | State::Whole => Some(Text::of(&self.root, budget)?),
+        };
+        Ok(Change { records: self.records.detach(), text })
+    }
+}
+
+fn read_text(records: &mut Records<'_>, budget: &mut Budget) -> Outcome<Vec<u8>> {
+    let text = tree::text(records)?;
+    budget.spend_bytes(text.len())?;
+    Ok(text)
+}
+
+fn parse_stored(text: &[u8], budget: &mut Budget) -> Outcome<Parsed> {
+    read_memory::prepare((text.len() as u64 * PARSED_PER_BYTE).min(MAX_PARSED_BYTES))?;
+    Parsed::new(text, budget)
 }
 
 /// A change that has passed all limit checks.
 pub(super) struct Change {
-    old: Text,
-    new: Text,
+    records: Records<'static>,
+    /// The new document, if it replaces all records.
+    text: Option<Text>,
 }
 
 impl Change {
     /// Writes the change and emits the keyspace notification.
-    pub(super) fn save(
-        &self,
-        keyspace: &mut dyn KeyspaceMut,
-        key: &[u8],
-        event: &'static str,
-    ) -> Outcome<()> {
-        self.new.store_over(keyspace, key, &self.old)?;
+    pub(super) fn save(self, keyspace: &mut dyn KeyspaceMut, key: &[u8], event: &'static str) -> Outcome<()> {
+        if let Some(text) = self.text {
+            text.store_over(keyspace, key, self.records)?;
+        } else {
+            let len = keyspace.meta(key)?.map_or(0, |meta| meta.len);
+            self.records.commit(keyspace, key, len)?;
+        }
         keyspace.notify(Class::Module, event, key);
         Ok(())
     }

@@ -29,7 +29,7 @@ pub(super) struct Writer<'a> {
     pub(super) values: usize,
     style: Style<'a>,
     depth: usize,
-    budget: &'a mut Budget,
+    pub(super) budget: &'a mut Budget,
 }
 
 impl<'a> Writer<'a> {

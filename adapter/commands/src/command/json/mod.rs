@@ -1,14 +1,16 @@
 //! The `JSON.*` commands, compatible with the RedisJSON module.
 //!
-//! A document is stored as compact text. A command parses it, works on the tree, and stores the text again, so a failed
-//! command changes nothing. Every node runs the writes, so all work is counted in a [`budget::Budget`].
+//! A document is stored as compact text, which a large one divides into a tree. A command parses the part that its path
+//! needs, works on those values, and stores their text again, so a failed command changes nothing. Every node runs the
+//! writes, so all work is counted in a [`budget::Budget`].
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`table`] | the rows of the command table |
 //! | [`budget`] | the limits |
-//! | [`parse`], [`mod@format`] | text to tree, and back |
+//! | [`parse`], [`mod@format`] | text to values, and back |
 //! | [`cbor`] | the binary format in RedisJSON's RDB files |
+//! | [`records`], [`tree`] | the records of a key, and the format of large documents |
 //! | [`document`] | documents in a keyspace |
 //! | [`path`] | JSONPath and legacy paths |
 //! | [`read`], [`write`](mod@write), [`update`] | the commands that read, that replace or remove values, and that change them |
@@ -20,14 +22,16 @@ mod format;
 mod parse;
 mod path;
 mod read;
+mod records;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod update;
 mod write;
 
-pub use document::text;
 pub(crate) use document::{Text, stored_len};
+pub use document::{text, text_of_records};
 pub(super) use table::COMMANDS;
 
 use adapter_api::error::Stop;

@@ -14,7 +14,7 @@ pub(super) struct Parsed {
     pub(super) value: Value,
     /// Levels of arrays and objects; 0 for a scalar.
     depth: usize,
-    values: usize,
+    pub(super) values: usize,
     bytes: usize,
 }
 

@@ -1,5 +1,6 @@
 //! The read-only JSON commands. A JSONPath yields one result per selected value; a legacy path yields only the first.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use adapter_api::Reply;
@@ -9,10 +10,11 @@ use serde_json::{Number, Value};
 
 use super::NO_KEY;
 use super::budget::Budget;
-use super::document::{Document, Text};
+use super::document::Document;
 use super::format::{Style, Writer, compact};
 use super::parse::Parsed;
 use super::path::{Path, equal};
+use super::tree::Part;
 use crate::command::arg::{int, is};
 use crate::command::{Call, text};
 
@@ -43,33 +45,59 @@ pub(super) fn get(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget)
     if paths.is_empty() {
         paths.push(Path::parse(None, budget)?);
     }
-    let Some(stored) = Text::load(keyspace, call.key(), budget)? else { return Ok(Reply::Null) };
-    if given <= 1 {
-        let text = render(stored, &paths[0], style, budget)?;
-        return Ok(Reply::Bulk(text.ok_or_else(|| paths[0].missing(""))?.into()));
+    let Some(document) = Document::open(keyspace, call.key(), budget)? else { return Ok(Reply::Null) };
+    let text = if given <= 1 {
+        render(document, &paths[0], style, budget)?.ok_or_else(|| paths[0].missing(""))?
+    } else {
+        render_all(document, &paths, Writer::new(style, budget))?
+    };
+    Ok(Reply::Bulk(text.into()))
+}
+
+/// The text of an object with a member for each path.
+fn render_all(mut document: Document<'_>, paths: &[Path<'_>], mut writer: Writer<'_>) -> Outcome<Vec<u8>> {
+    let is_legacy = paths.iter().all(|path| path.is_legacy);
+    if document.is_tree() {
+        writer.object(paths.iter().map(|path| (path.text, path)), |writer, path| {
+            let (path, _) = document.load(path, Part::Whole, writer.budget)?;
+            let selected = select(&document.root, &path, is_legacy, writer.budget)?;
+            write_selection(writer, selected, is_legacy)
+        })?;
+        return Ok(writer.text);
     }
-    let (root, is_legacy) = (stored.to_value(budget)?, paths.iter().all(|path| path.is_legacy));
-    let mut selections = Vec::new();
-    for path in &paths {
-        let selected = path.select(&root, budget)?;
-        if is_legacy && selected.is_empty() {
-            return Err(path.missing(""));
-        }
-        selections.push((path.text, selected));
-    }
-    let mut writer = Writer::new(style, budget);
+    // All paths are evaluated first. The order decides what a failed command is charged.
+    document.load(&paths[0], Part::Whole, writer.budget)?;
+    let selections =
+        paths.iter().map(|path| Ok((path.text, select(&document.root, path, is_legacy, writer.budget)?)));
+    let selections: Vec<_> = selections.collect::<Outcome<_>>()?;
     writer.object(selections, |writer, selected| write_selection(writer, selected, is_legacy))?;
-    Ok(Reply::Bulk(writer.text.into()))
+    Ok(writer.text)
+}
+
+/// The values at a path, which must exist if it `is_required`.
+fn select<'v>(
+    root: &'v Value,
+    path: &Path<'_>,
+    is_required: bool,
+    budget: &mut Budget,
+) -> Outcome<Vec<&'v Value>> {
+    let selected = path.select(root, budget)?;
+    if is_required && selected.is_empty() { Err(path.missing("")) } else { Ok(selected) }
 }
 
 /// The text of what a path selects; none if it is a legacy path and selects nothing.
-fn render(stored: Text, path: &Path<'_>, style: Style<'_>, budget: &mut Budget) -> Outcome<Option<Vec<u8>>> {
+fn render(
+    mut document: Document<'_>,
+    path: &Path<'_>,
+    style: Style<'_>,
+    budget: &mut Budget,
+) -> Outcome<Option<Vec<u8>>> {
     if path.is_root() && style == Style::default() {
-        let text = stored.into_bytes();
+        let text = document.into_text(budget)?;
         return Ok(Some(if path.is_legacy { text } else { [b"[", &text[..], b"]"].concat() }));
     }
-    let root = stored.to_value(budget)?;
-    let selected = path.select(&root, budget)?;
+    let (path, _) = document.load(path, Part::Whole, budget)?;
+    let selected = path.select(&document.root, budget)?;
     if path.is_legacy && selected.is_empty() {
         return Ok(None);
     }
@@ -92,7 +120,7 @@ pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget
     let mut replies = Vec::new();
     for key in keys {
         let stored = match keyspace.meta(key)? {
-            Some(meta) if meta.kind == Kind::Json => Text::load(keyspace, key, budget)?,
+            Some(meta) if meta.kind == Kind::Json => Document::open(keyspace, key, budget)?,
             _ => None,
         };
         let text = stored.map_or(Ok(None), |stored| render(stored, &path, Style::default(), budget))?;
@@ -101,15 +129,26 @@ pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget
     Ok(Reply::Array(replies))
 }
 
-/// Loads the document whose key is argument `at`, and parses the optional path after it.
+/// The loaded part of a document.
+struct Loaded {
+    root: Value,
+    /// The elements or members of the selected value that were not loaded.
+    omitted: usize,
+}
+
+/// Parses the optional path after the key at argument `at`, and loads a `part` of its values.
 fn open<'a>(
     keyspace: &dyn Keyspace,
     call: &Call<'a>,
     at: usize,
+    part: Part<'_>,
     budget: &mut Budget,
-) -> Outcome<(Path<'a>, Option<Value>)> {
+) -> Outcome<(Path<'a>, Option<Loaded>)> {
     let path = Path::parse(call.args.get(at + 1).copied(), budget)?;
-    Ok((path, Document::load(keyspace, call.arg(at), budget)?.map(|document| document.root)))
+    let Some(mut document) = Document::open(keyspace, call.arg(at), budget)? else { return Ok((path, None)) };
+    let (rest, omitted) = document.load(&path, part, budget)?;
+    let rest = if let Cow::Owned(rest) = rest { rest } else { path };
+    Ok((rest, Some(Loaded { root: document.root, omitted: omitted.total })))
 }
 
 /// Describes the selected values. `describe` returns none for a value that is not of the `expected` type. The result is
@@ -168,44 +207,47 @@ pub(super) fn number_reply(number: &Number) -> Reply {
 
 /// `JSON.TYPE key [path]`
 pub(super) fn type_of(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
+    let (path, loaded) = open(keyspace, call, 1, Part::LENGTH, budget)?;
     let name = |value: &Value, budget: &mut Budget| bulk(type_name(value), budget).map(Some);
-    let reply =
-        root.map_or(Ok(None), |root| describe(&root, &path, "", budget, name))?.unwrap_or(Reply::Null);
+    let reply = loaded
+        .map_or(Ok(None), |loaded| describe(&loaded.root, &path, "", budget, name))?
+        .unwrap_or(Reply::Null);
     Ok(Reply::ByProtocol(Box::new((reply.clone(), Reply::Array(vec![reply])))))
 }
 
 /// `JSON.STRLEN key [path]`
 pub(super) fn strlen(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
-    let Some(root) = root else { return no_key(&path) };
+    let (path, loaded) = open(keyspace, call, 1, Part::LENGTH, budget)?;
+    let Some(Loaded { root, .. }) = loaded else { return no_key(&path) };
     describe(&root, &path, "string", budget, |value, _| count(value.as_str().map(str::len)))?
         .ok_or_else(|| path.missing(""))
 }
 
 /// `JSON.ARRLEN key [path]`
 pub(super) fn arrlen(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
-    let Some(root) = root else { return no_key(&path) };
+    let (path, loaded) = open(keyspace, call, 1, Part::LENGTH, budget)?;
+    let Some(Loaded { root, omitted }) = loaded else { return no_key(&path) };
     let len = |value: &Value, _: &mut Budget| match value.as_array() {
         None if path.is_legacy => Err(path.missing(" or not an array")),
-        items => count(items.map(Vec::len)),
+        items => count(items.map(|items| items.len() + omitted)),
     };
     describe(&root, &path, "array", budget, len)?.ok_or_else(|| path.missing(""))
 }
 
 /// `JSON.OBJLEN key [path]`
 pub(super) fn objlen(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
-    let Some(root) = root else { return no_key(&path).map_err(|_| path.missing(" or not an object")) };
-    let len = |value: &Value, _: &mut Budget| count(value.as_object().map(|members| members.len()));
+    let (path, loaded) = open(keyspace, call, 1, Part::LENGTH, budget)?;
+    let Some(Loaded { root, omitted }) = loaded else {
+        return no_key(&path).map_err(|_| path.missing(" or not an object"));
+    };
+    let len = |value: &Value, _: &mut Budget| count(value.as_object().map(|members| members.len() + omitted));
     Ok(describe(&root, &path, "object", budget, len)?.unwrap_or(Reply::Null))
 }
 
 /// `JSON.OBJKEYS key [path]`
 pub(super) fn objkeys(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
-    let Some(root) = root else { return no_key(&path) };
+    let (path, loaded) = open(keyspace, call, 1, Part::Whole, budget)?;
+    let Some(Loaded { root, .. }) = loaded else { return no_key(&path) };
     let names = |value: &Value, budget: &mut Budget| match value.as_object() {
         Some(members) => {
             Ok(Some(Reply::Array(members.keys().map(|name| bulk(name, budget)).collect::<Outcome<_>>()?)))
@@ -225,7 +267,7 @@ pub(super) fn arrindex(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Bu
         _ => return Err(text::wrong_arity("json.arrindex")),
     };
     let wanted = Parsed::new(call.arg(3), budget)?.value;
-    let (path, root) = open(keyspace, call, 1, budget)?;
+    let (path, loaded) = open(keyspace, call, 1, Part::Whole, budget)?;
     let find = |value: &Value, budget: &mut Budget| {
         let Value::Array(items) = value else { return Ok(None) };
         let len = items.len() as i64;
@@ -238,7 +280,8 @@ pub(super) fn arrindex(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Bu
         }
         Ok(Some(Reply::Integer(-1)))
     };
-    root.map_or(Ok(None), |root| describe(&root, &path, "array", budget, find))?
+    loaded
+        .map_or(Ok(None), |loaded| describe(&loaded.root, &path, "array", budget, find))?
         .ok_or_else(|| path.missing(""))
 }
 
@@ -250,8 +293,8 @@ pub(super) fn nearest(index: i64, len: usize) -> usize {
 
 /// `JSON.RESP key [path]`
 pub(super) fn resp(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 1, budget)?;
-    let Some(root) = root else { return Ok(Reply::Null) };
+    let (path, loaded) = open(keyspace, call, 1, Part::Whole, budget)?;
+    let Some(Loaded { root, .. }) = loaded else { return Ok(Reply::Null) };
     describe(&root, &path, "", budget, |value, budget| to_resp(value, budget).map(Some))?
         .ok_or_else(|| path.missing(""))
 }
@@ -282,8 +325,8 @@ fn to_resp(value: &Value, budget: &mut Budget) -> Outcome<Reply> {
 
 /// `JSON.DEBUG MEMORY key [path]`: the bytes of the compact text.
 pub(super) fn memory(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
-    let (path, root) = open(keyspace, call, 2, budget)?;
-    let Some(root) = root else {
+    let (path, loaded) = open(keyspace, call, 2, Part::Whole, budget)?;
+    let Some(Loaded { root, .. }) = loaded else {
         return Ok(if path.is_legacy { Reply::Integer(0) } else { Reply::Array(Vec::new()) });
     };
     describe(&root, &path, "", budget, |value, budget| count(Some(compact(value, budget)?.len())))?

@@ -15,7 +15,7 @@ const SLOW: Flags = Flags::SLOW;
 const GROWS: Flags = Flags::DENYOOM;
 /// The first Redis that includes the module.
 const SINCE: &str = "8.0.0";
-const COST: &str = "O(N) where N is the size of the document.";
+const COST: &str = "O(N) where N is the size of the values that the path selects or searches.";
 
 /// Runs a read within a budget. A calling script is charged for the work even if the read fails.
 fn reading(

@@ -13,6 +13,7 @@ use super::format::compact;
 use super::parse::Parsed;
 use super::path::Path;
 use super::read::{nearest, number_reply, wrong_type};
+use super::tree::{Omitted, Part};
 use crate::command::arg::{int, is};
 use crate::command::{Call, text};
 
@@ -21,6 +22,13 @@ const NOT_FINITE: Stop = Stop::text("ERR result is not a number");
 const NOT_AN_ARRAY: &str = " or not an array";
 /// The number of array element moves that count as one budget step.
 const MOVES_PER_STEP: usize = 4;
+
+/// Where a selected value is, and what was not loaded of it.
+#[derive(Clone, Copy)]
+struct Place {
+    depth: usize,
+    omitted: Omitted,
+}
 
 /// A command's key and path.
 struct Update<'a> {
@@ -41,14 +49,18 @@ impl<'a> Update<'a> {
         Ok(Self { keyspace, key: call.key(), path: Path::parse(path, budget)?, event })
     }
 
-    /// Changes the selected values, and stores the document. `change` returns none for a value of another type.
+    /// Changes a `part` of the selected values, and stores the document. `change` returns none for a value of another type.
     fn apply<T>(
         &mut self,
+        part: Part<'_>,
         budget: &mut Budget,
-        change: impl FnMut(&mut Value, usize, &mut Budget) -> Outcome<Option<T>>,
+        mut change: impl FnMut(&mut Value, Place, &mut Budget) -> Outcome<Option<T>>,
     ) -> Outcome<Vec<Option<T>>> {
-        let mut document = Document::load(self.keyspace, self.key, budget)?.ok_or(NO_KEY)?;
-        let results = self.path.change_each(&mut document.root, budget, change)?;
+        let mut document = Document::open(self.keyspace, self.key, budget)?.ok_or(NO_KEY)?;
+        let (path, omitted) = document.load(&self.path, part, budget)?;
+        let results = path.change_each(&mut document.root, budget, |value, depth, budget| {
+            change(value, Place { depth, omitted }, budget)
+        })?;
         if results.iter().any(Option::is_some) {
             document.finish(budget)?.save(self.keyspace, self.key, self.event)?;
         }
@@ -59,10 +71,11 @@ impl<'a> Update<'a> {
     fn reply(
         mut self,
         or: &str,
+        part: Part<'_>,
         budget: &mut Budget,
-        change: impl FnMut(&mut Value, usize, &mut Budget) -> Outcome<Option<Reply>>,
+        change: impl FnMut(&mut Value, Place, &mut Budget) -> Outcome<Option<Reply>>,
     ) -> Outcome<Reply> {
-        let results = self.apply(budget, change)?.into_iter();
+        let results = self.apply(part, budget, change)?.into_iter();
         if self.path.is_legacy {
             return results.flatten().next_back().ok_or_else(|| self.path.missing(or));
         }
@@ -72,14 +85,15 @@ impl<'a> Update<'a> {
     /// Changes the selected arrays and replies with their new lengths.
     fn resize(
         self,
+        part: Part<'_>,
         budget: &mut Budget,
-        mut change: impl FnMut(&mut Vec<Value>, usize, &mut Budget) -> Outcome<()>,
+        mut change: impl FnMut(&mut Vec<Value>, Place, &mut Budget) -> Outcome<()>,
     ) -> Outcome<Reply> {
-        self.reply(NOT_AN_ARRAY, budget, |value, depth, budget| {
+        self.reply(NOT_AN_ARRAY, part, budget, |value, place, budget| {
             let Value::Array(items) = value else { return Ok(None) };
             budget.spend(items.len() / MOVES_PER_STEP)?;
-            change(items, depth, budget)?;
-            Ok(Some(Reply::count(items.len() as u64)))
+            change(items, place, budget)?;
+            Ok(Some(Reply::count((items.len() + place.omitted.total) as u64)))
         })
     }
 }
@@ -143,7 +157,7 @@ pub(super) fn calculate(
     let given = Parsed::new(call.arg(3), budget)?.value;
     let mut update = Update::new(keyspace, call, Some(call.arg(2)), event, budget)?;
     // Serialize each result before storing the document, so that building the reply cannot fail after the write.
-    let results = update.apply(budget, |value, _, budget| {
+    let results = update.apply(Part::LENGTH, budget, |value, _, budget| {
         let Value::Number(stored) = value else { return Ok(None) };
         *stored = arithmetic.of(stored, given.as_number().ok_or(Stop::text("ERR bad input number"))?)?;
         Ok(Some((number_reply(stored), compact(value, budget)?)))
@@ -164,7 +178,7 @@ pub(super) fn calculate(
 pub(super) fn toggle(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
     let update = Update::new(keyspace, call, Some(call.arg(2)), "json.toggle", budget)?;
     let is_legacy = update.path.is_legacy;
-    update.reply(" or not a bool", budget, |value, _, _| {
+    update.reply(" or not a bool", Part::LENGTH, budget, |value, _, _| {
         let Value::Bool(value) = value else { return Ok(None) };
         *value = !*value;
         Ok(Some(if is_legacy {
@@ -188,7 +202,7 @@ pub(super) fn strappend(
     };
     let suffix = Parsed::new(suffix, budget)?;
     let update = Update::new(keyspace, call, path, "json.strappend", budget)?;
-    update.reply(" or not a string", budget, |value, _, budget| {
+    update.reply(" or not a string", Part::LENGTH, budget, |value, _, budget| {
         let Value::String(string) = value else { return Ok(None) };
         let suffix = suffix.copy_at(0, budget)?;
         string.push_str(suffix.as_str().ok_or_else(|| wrong_type("string", &suffix))?);
@@ -223,16 +237,17 @@ pub(super) fn arrinsert(
 /// Inserts values before an index, or at the end.
 fn insert(update: Update<'_>, index: Option<i64>, values: &[&[u8]], budget: &mut Budget) -> Outcome<Reply> {
     let values = Parsed::all(values, budget)?;
-    update.resize(budget, |items, depth, budget| {
-        let len = items.len() as i64;
-        let at = index.map_or(len, |index| if index < 0 { index + len } else { index });
-        if !(0..=len).contains(&at) {
-            return Err(Stop::text("ERR index out of bounds"));
-        }
+    let position = |len: usize| {
+        let at = index.map_or(len as i64, |index| if index < 0 { index + len as i64 } else { index });
+        usize::try_from(at).ok().filter(|at| *at <= len)
+    };
+    let gap = |len| position(len).map_or(0..0, |at| at..at);
+    update.resize(Part::Elements(&gap), budget, |items, Place { depth, omitted }, budget| {
+        let at = position(items.len() + omitted.total).ok_or(Stop::text("ERR index out of bounds"))?;
         for value in &values {
             items.push(value.copy_at(depth + 1, budget)?);
         }
-        items[at as usize..].rotate_right(values.len());
+        items[at - omitted.before..].rotate_right(values.len());
         Ok(())
     })
 }
@@ -244,13 +259,14 @@ pub(super) fn arrpop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &m
     }
     let index = call.args.get(3).map_or(Ok(-1), |index| int(index))?;
     let update = Update::new(keyspace, call, call.args.get(2).copied(), "json.arrpop", budget)?;
-    update.reply(NOT_AN_ARRAY, budget, |value, _, budget| {
+    let element = |len| nearest(index, len)..nearest(index, len) + 1;
+    update.reply(NOT_AN_ARRAY, Part::Elements(&element), budget, |value, Place { omitted, .. }, budget| {
         let Value::Array(items) = value else { return Ok(None) };
         if items.is_empty() {
             return Ok(Some(Reply::Null));
         }
         budget.spend(items.len() / MOVES_PER_STEP)?;
-        let popped = items.remove(nearest(index, items.len()));
+        let popped = items.remove(nearest(index, items.len() + omitted.total) - omitted.before);
         Ok(Some(Reply::Bulk(compact(&popped, budget)?.into())))
     })
 }
@@ -262,7 +278,8 @@ pub(super) fn arrtrim(
     budget: &mut Budget,
 ) -> Outcome<Reply> {
     let (start, stop) = (call.int(3)?, call.int(4)?);
-    Update::new(keyspace, call, Some(call.arg(2)), "json.arrtrim", budget)?.resize(budget, |items, _, _| {
+    let update = Update::new(keyspace, call, Some(call.arg(2)), "json.arrtrim", budget)?;
+    update.resize(Part::Whole, budget, |items, _, _| {
         let len = items.len();
         let first = if start >= len as i64 { len } else { nearest(start, len) };
         items.truncate(nearest(stop, len) + 1);

@@ -13,6 +13,7 @@ use super::budget::Budget;
 use super::document::Document;
 use super::parse::Parsed;
 use super::path::Path;
+use super::tree::Part;
 use crate::command::arg::{is, meta_of};
 use crate::command::{Call, text};
 
@@ -30,16 +31,18 @@ enum Condition {
 
 /// The document at a key while a command sets values in it.
 struct Target<'a> {
+    keyspace: &'a dyn Keyspace,
     key: &'a [u8],
     exists: bool,
     /// Loaded lazily, because replacing the root needs no read.
-    document: Option<Document>,
+    document: Option<Document<'a>>,
     is_changed: bool,
 }
 
 impl<'a> Target<'a> {
-    fn new(keyspace: &dyn Keyspace, key: &'a [u8]) -> Outcome<Self> {
+    fn new(keyspace: &'a dyn Keyspace, key: &'a [u8]) -> Outcome<Self> {
         Ok(Self {
+            keyspace,
             key,
             exists: meta_of(keyspace, key, Kind::Json)?.is_some(),
             document: None,
@@ -50,7 +53,6 @@ impl<'a> Target<'a> {
     /// Sets the values at a path. Returns whether any was set.
     fn set(
         &mut self,
-        keyspace: &dyn Keyspace,
         (path, value): (&[u8], &[u8]),
         condition: Condition,
         budget: &mut Budget,
@@ -65,23 +67,28 @@ impl<'a> Target<'a> {
             }
             _ => {
                 if self.document.is_none() {
-                    self.document = Document::load(keyspace, self.key, budget)?;
+                    self.document = Document::open(self.keyspace, self.key, budget)?;
                 }
-                let root = &mut self.document.as_mut().ok_or(NOT_AT_ROOT)?.root;
+                let document = self.document.as_mut().ok_or(NOT_AT_ROOT)?;
+                let (path, _) = document.load(&path, Part::Whole, budget)?;
+                let root = &mut document.root;
                 let replace = |value: &mut Value, depth, budget: &mut Budget| {
                     *value = new.copy_at(depth, budget)?;
                     Ok(())
                 };
-                (condition != Condition::OnlyAdd && path.change_outermost(root, budget, replace)? > 0)
+                let is_set = (condition != Condition::OnlyAdd
+                    && path.change_outermost(root, budget, replace)? > 0)
                     || (condition != Condition::OnlyReplace
-                        && path.add(root, |depth| new.copy_at(depth, budget))?)
+                        && path.add(root, |depth| new.copy_at(depth, budget))?);
+                document.keep(budget)?;
+                is_set
             }
         };
         self.is_changed |= is_set;
         Ok(is_set)
     }
 
-    fn into_changed(self) -> Option<Document> {
+    fn into_changed(self) -> Option<Document<'a>> {
         self.document.filter(|_| self.is_changed)
     }
 }
@@ -98,7 +105,7 @@ pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut 
         _ => return Err(text::SYNTAX),
     };
     let mut target = Target::new(keyspace, call.key())?;
-    target.set(keyspace, (call.arg(2), call.arg(3)), condition, budget)?;
+    target.set((call.arg(2), call.arg(3)), condition, budget)?;
     let Some(document) = target.into_changed() else { return Ok(Reply::Null) };
     document.finish(budget)?.save(keyspace, call.key(), "json.set")?;
     Ok(Reply::OK)
@@ -117,7 +124,7 @@ pub(super) fn mset(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut
         let Some(values) = by_key.remove(key) else { continue };
         let mut target = Target::new(keyspace, key)?;
         for value in values {
-            is_all_set &= target.set(keyspace, value, Condition::Always, budget)?;
+            is_all_set &= target.set(value, Condition::Always, budget)?;
         }
         if let Some(document) = target.into_changed() {
             changes.push((key, document.finish(budget)?));
@@ -135,8 +142,9 @@ pub(super) fn merge(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mu
         return Err(text::SYNTAX);
     }
     let (path, patch) = (Path::parse(Some(call.arg(2)), budget)?, Parsed::new(call.arg(3), budget)?);
-    let document = match Document::load(keyspace, call.key(), budget)? {
+    let document = match Document::open(keyspace, call.key(), budget)? {
         Some(mut document) => {
+            let (path, _) = document.load(&path, Part::Whole, budget)?;
             let merged = path.change_each(&mut document.root, budget, |value, depth, budget| {
                 apply_patch(value, patch.copy_at(depth, budget)?);
                 Ok(())
@@ -175,10 +183,11 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut 
     let (key, path) = (call.key(), Path::parse(call.args.get(2).copied(), budget)?);
     let mut removed = usize::from(meta_of(keyspace, key, Kind::Json)?.is_some());
     if !path.is_root()
-        && let Some(mut document) = Document::load(keyspace, key, budget)?
+        && let Some(mut document) = Document::open(keyspace, key, budget)?
     {
+        let (path, _) = document.load(&path, Part::Whole, budget)?;
         removed = path.remove(&mut document.root, budget)?;
-        if removed > 0 && !is_empty(&document.root) {
+        if removed > 0 && !document.is_empty() {
             document.finish(budget)?.save(keyspace, key, "json.del")?;
             return Ok(Reply::count(removed as u64));
         }
@@ -190,17 +199,14 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut 
     Ok(Reply::count(removed as u64))
 }
 
-fn is_empty(value: &Value) -> bool {
-    value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty)
-}
-
 /// `JSON.CLEAR key [path]`: empties arrays and objects, and sets numbers to 0.
 pub(super) fn clear(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
     if call.args.len() > 3 {
         return Err(text::wrong_arity("json.clear"));
     }
     let path = Path::parse(call.args.get(2).copied(), budget)?;
-    let mut document = Document::load(keyspace, call.key(), budget)?.ok_or(NO_KEY)?;
+    let mut document = Document::open(keyspace, call.key(), budget)?.ok_or(NO_KEY)?;
+    let (path, _) = document.load(&path, Part::Whole, budget)?;
     let mut cleared = 0;
     path.change_outermost(&mut document.root, budget, |value, _, _| {
         match value {

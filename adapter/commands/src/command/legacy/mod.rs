@@ -74,6 +74,11 @@ pub(super) fn holds_discarded(version: u16) -> bool {
     version < version::WITH_FREE_DISCARDS
 }
 
+/// Every JSON document is stored as chunks of its text.
+pub(super) fn lacks_json_trees(keyspace: &dyn Keyspace) -> bool {
+    keyspace.cluster_version() < version::WITH_JSON_TREES
+}
+
 /// An edit in a list is charged for shifting all elements up to the nearer end.
 pub(super) fn shifts_in_full(version: u16) -> bool {
     version < version::WITH_BOUNDED_SHIFTS

@@ -129,11 +129,14 @@ impl Path<'_> {
     ) -> Outcome<Vec<T>> {
         if self.is_singular() {
             let found = descend(root, &self.segments);
-            return found.into_iter().map(|value| change(value, self.segments.len(), budget)).collect();
+            return found
+                .into_iter()
+                .map(|value| change(value, self.depth + self.segments.len(), budget))
+                .collect();
         }
         let marks = self.marks(root, budget)?;
         let mut results: Vec<Option<T>> = marks.0.iter().map(|_| None).collect();
-        inside_out(root, 0, budget, &mut |value, depth, budget| {
+        inside_out(root, self.depth, budget, &mut |value, depth, budget| {
             for place in marks.of(value) {
                 results[place] = Some(change(value, depth, budget)?);
             }
@@ -153,7 +156,7 @@ impl Path<'_> {
             return Ok(self.change_each(root, budget, change)?.len());
         }
         let mut count = 0;
-        outermost(&self.marks(root, budget)?, root, 0, budget, &mut |value, depth, budget| {
+        outermost(&self.marks(root, budget)?, root, self.depth, budget, &mut |value, depth, budget| {
             count += 1;
             change(value, depth, budget)
         })?;
@@ -180,7 +183,7 @@ impl Path<'_> {
         };
         match descend(root, parent) {
             Some(Value::Object(members)) if !members.contains_key(name) => {
-                members.insert(name.clone(), value(self.segments.len())?);
+                members.insert(name.clone(), value(self.depth + self.segments.len())?);
                 Ok(true)
             }
             _ => Ok(false),

@@ -12,7 +12,7 @@ mod pattern;
 mod select;
 mod types;
 
-use jsonpath_rust::parser::model::Segment;
+use jsonpath_rust::parser::model::{Segment, Selector};
 use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
@@ -29,7 +29,7 @@ const PARSE_STEPS: usize = 8;
 const SHOWN: usize = 128;
 
 /// A parsed path.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Path<'a> {
     /// As the client wrote it.
     pub(super) text: &'a str,
@@ -37,6 +37,15 @@ pub(super) struct Path<'a> {
     segments: Vec<Segment>,
     /// The numbers in its filters; see [`dialect`].
     numbers: Vec<Value>,
+    /// The nesting depth of the value that it starts at.
+    depth: usize,
+}
+
+/// A segment that selects at most one value.
+#[derive(Clone, Copy)]
+pub(super) enum Step<'p> {
+    Name(&'p str),
+    Index(i64),
 }
 
 impl<'a> Path<'a> {
@@ -54,7 +63,7 @@ impl<'a> Path<'a> {
             }
             _ => true,
         };
-        let mut path = Self { text, is_legacy, segments: Vec::new(), numbers: Vec::new() };
+        let mut path = Self { text, is_legacy, segments: Vec::new(), numbers: Vec::new(), depth: 0 };
         let rooted = match bytes {
             b"." | b"$" => return Ok(path),
             _ if !is_legacy => text.to_owned(),
@@ -81,6 +90,26 @@ impl<'a> Path<'a> {
         types::is_singular(&self.segments)
     }
 
+    /// The first names and indexes, below which the rest of the path stays. There are none if a filter may refer to the root.
+    pub(super) fn leading_steps(&self) -> impl Iterator<Item = Step<'_>> {
+        let may_leave = !self.is_singular() && self.text.rfind('$').is_some_and(|at| at > 0);
+        self.segments.iter().map_while(move |segment| match segment {
+            _ if may_leave => None,
+            Segment::Selector(Selector::Name(name)) => Some(Step::Name(name)),
+            Segment::Selector(Selector::Index(index)) => Some(Step::Index(*index)),
+            _ => None,
+        })
+    }
+
+    /// The rest of the path after `depth` leading steps, for a value that has only the item that the next step selects.
+    pub(super) fn within(&self, depth: usize) -> Self {
+        let mut segments = self.segments[depth..].to_vec();
+        if let Some(Segment::Selector(Selector::Index(index))) = segments.first_mut() {
+            *index = 0;
+        }
+        Self { segments, numbers: self.numbers.clone(), depth, ..*self }
+    }
+
     /// Evaluates the path and returns the selected values.
     pub(super) fn select<'v>(&self, root: &'v Value, budget: &mut Budget) -> Outcome<Vec<&'v Value>> {
         Search::new(root, &self.numbers, budget).follow(&self.segments, root)
@@ -98,7 +127,7 @@ fn shown(text: &str) -> String {
 
 /// The position of an index, which counts from the end if it is negative. It may be past the end; as in RedisJSON, an
 /// index before the start means the first element.
-fn position(index: i64, len: usize) -> usize {
+pub(super) fn position(index: i64, len: usize) -> usize {
     if index < 0 { len.saturating_sub(index.unsigned_abs() as usize) } else { index as usize }
 }
 
