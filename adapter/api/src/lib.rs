@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`byte_map`] | an ordered byte map with atomic batches |
 //! | [`keyspace`] | the typed primitives that commands call |
+//! | [`name_index`] | finds the keys with a prefix |
 //! | [`batch`] | the encoding of commands in a log entry |
 //! | [`events`] | events emitted while the log is applied |
 //! | [`effects`] | changes as commands, for stock Redis and Valkey replicas |
@@ -33,6 +34,7 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 pub mod keyspace;
+pub mod name_index;
 pub mod read_memory;
 pub mod reserved;
 pub mod slow_reads;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use adapter_api::byte_map::{ByteMap, Changes};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::Kind;
+use adapter_api::name_index::NameIndex;
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
 use adapter_api::{
     Adapter, Applied, DatabaseKey, Health, Keyspace, KeyspaceMut, OpenContext, OpenError, Position, ReadCall,
@@ -36,6 +37,7 @@ pub struct MapAdapter {
     name: &'static str,
     sync_every_run: bool,
     writer: Arc<Mutex<Writer>>,
+    name_index: Arc<NameIndex>,
     /// The thread ends when the sender is dropped.
     sweeper: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
     committed: Mutex<Summary>,
@@ -83,7 +85,8 @@ impl MapAdapter {
             OpenError::Storage(error) => OpenError::storage(context.directory, error),
             other => other,
         })?;
-        let writer = Arc::new(Mutex::new(Writer::new(Arc::clone(&map))));
+        let name_index = Arc::new(NameIndex::new(context.options));
+        let writer = Arc::new(Mutex::new(Writer::new(Arc::clone(&map), Arc::clone(&name_index))));
         let ((stop, stopped), shared) = (mpsc::channel(), Arc::clone(&writer));
         let sweeper = thread::Builder::new().name("sweep".to_owned()).spawn(move || {
             let mut pause = SWEEP_POLL;
@@ -98,6 +101,7 @@ impl MapAdapter {
             name: context.options.kind.name(),
             sync_every_run: context.sync_every_run,
             writer,
+            name_index,
             sweeper: Some((stop, sweeper.map_err(OpenError::io(context.directory))?)),
             committed: Mutex::new(committed),
             corruption: Mutex::default(),
@@ -182,12 +186,13 @@ impl MapAdapter {
     /// Runs reads on one view. They share one budget.
     async fn read_all(&self, calls: &[ReadCall], now_ms: u64) -> Vec<ReadOutcome> {
         let read = || {
-            let mut budget = ReadBudget::default();
+            let (mut budget, commits) = (ReadBudget::default(), self.name_index.commits());
             let mut view = match MapKeyspace::of(&*self.map) {
                 Ok(view) => view,
                 Err(error) => return vec![self.error_reply(error.into()).into(); calls.len()],
             };
             view.advance(now_ms);
+            view.name_index = Some((&self.name_index, commits));
             let outcome = |call: &ReadCall| {
                 view.select(call.database);
                 let reply = budget.read(&view, &borrowed(call), fresh_seed());

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use crate::Result;
-use crate::schema::{SYSTEM, decode};
+use crate::schema::{SYSTEM, decode, split_key_row};
 
 /// For each row, its entry in the changes before its first write.
 type Undo = BTreeMap<Vec<u8>, Option<Option<Bytes>>>;
@@ -98,6 +98,16 @@ impl Overlay {
         })?;
         keys.truncate(limit);
         Ok(keys)
+    }
+
+    /// The keys that the changes create or remove, each with the id of its database and whether it exists afterwards.
+    /// One whose old row cannot be read counts as created.
+    pub(crate) fn created_or_removed(&self) -> impl Iterator<Item = (u64, &[u8], bool)> {
+        self.changes.iter().filter_map(|(row, value)| {
+            let (database, key) = split_key_row(row)?;
+            let is_overwritten = value.is_some() && matches!(self.view.get(row), Ok(Some(_)));
+            (!is_overwritten).then_some((database, key, value.is_some()))
+        })
     }
 
     /// Whether there is no row that a database or a value could ever own.

@@ -79,6 +79,12 @@ pub(crate) fn split(row: &[u8]) -> Result<(u64, &[u8])> {
     Ok((u64::from_be_bytes(*number), name))
 }
 
+/// The id of the database and the key, if this is a row of [`Table::Keys`].
+pub(crate) fn split_key_row(row: &[u8]) -> Option<(u64, &[u8])> {
+    let (owner, rest) = row.split_first_chunk()?;
+    (rest.first() == Some(&(Table::Keys as u8))).then_some((u64::from_be_bytes(*owner), split(row).ok()?.1))
+}
+
 /// Maps scores to numbers in the same order. -0.0 becomes 0.0.
 pub(crate) fn score_to_number(score: f64) -> u64 {
     let bits = (score + 0.0).to_bits();

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use adapter_api::batch::Scope;
 use adapter_api::byte_map::{ByteMap, Bytes, Changes, Direction, EntryVisitor, MapView};
+use adapter_api::name_index::NameIndex;
 use adapter_api::snapshot::Origin;
 use adapter_api::usage::{DISK_EXCEEDED, MAX_SHIFT_BYTES, Usage, shift_bytes};
 use adapter_api::version::CURRENT;
@@ -42,7 +43,7 @@ impl Journal {
     /// The number of rows that remain when the sweeper has finished.
     fn live_rows(&self) -> usize {
         let copy = Self::starting_with(self.last());
-        let mut writer = Writer::new(copy.clone());
+        let mut writer = Writer::new(copy.clone(), Arc::new(NameIndex::new(&Default::default())));
         while writer.has_garbage {
             writer.sweep(0);
         }
@@ -240,5 +241,18 @@ async fn a_long_shift_is_spilled_and_a_refused_transaction_leaves_no_row_of_it()
         assert_eq!(replies[1], Reply::bulks(["new", "a", "b", "c"].map(Bytes::from)));
         assert_eq!(large_rows(map.last()).iter().any(|row| !row.starts_with(&owner)), is_spilled);
         assert_eq!(map.live_rows(), rows + 1);
+    }
+}
+
+#[tokio::test]
+async fn a_scan_for_a_prefix_skips_other_keys_and_follows_every_change() {
+    let ((_, storage), model) = (open(Rows::default()).unwrap(), MemoryAdapter::new());
+    let fill = (0..5000).fold("MSET a0 v a1 v a2 v".to_owned(), |line, key| line + &format!(" b{key} v"));
+    let words = |line: &'static str| line.split(' ').map(Bytes::from).collect();
+    for lines in [&fill, "DEL a0,SADD a3 m,SET a1 w", "RENAME a2 a0", &format!("FLUSHDB,{fill}"), "SET a4 v"]
+    {
+        assert_eq!(apply(&storage, lines).await, apply(&model, lines).await);
+        let expected = model.read(0, words("SCAN 0 MATCH a* COUNT 9999"), 0).await.reply;
+        assert_eq!(storage.read(0, words("SCAN 0 MATCH a*"), 0).await.reply, expected);
     }
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter_api::byte_map::{ByteMap, Changes, Direction, Flow};
+use adapter_api::name_index::NameIndex;
 
 use crate::Result;
 use crate::keyspace::MapKeyspace;
 use crate::overlay::Overlay;
-use crate::schema::{PREFIX_BYTES, SYSTEM, Table, decode, owned_by, split};
+use crate::schema::{SYSTEM, Table, decode, owned_by, split, split_key_row};
 
 /// The rows that one batch of the sweeper deletes.
 pub(crate) const SWEEP_ROWS: usize = 1024;
@@ -17,6 +18,7 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) struct Writer {
     map: Arc<dyn ByteMap>,
+    name_index: Arc<NameIndex>,
     synced: Instant,
     pub(crate) has_garbage: bool,
     /// Whether a snapshot install may have left rows that the catalog does not know.
@@ -24,8 +26,8 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(map: Arc<dyn ByteMap>) -> Self {
-        Self { map, synced: Instant::now(), has_garbage: true, has_orphans: true }
+    pub(crate) fn new(map: Arc<dyn ByteMap>, name_index: Arc<NameIndex>) -> Self {
+        Self { map, name_index, synced: Instant::now(), has_garbage: true, has_orphans: true }
     }
 
     /// Begins a transaction. First deletes the rows of an unfinished install or run, because new values will get their ids.
@@ -55,9 +57,12 @@ impl Writer {
 
     pub(crate) fn commit(&mut self, keyspace: MapKeyspace<'_>, sync: bool) -> Result<()> {
         self.has_garbage |= keyspace.has_garbage;
+        self.name_index.begin_commit(keyspace.rows.created_or_removed());
         // This drops the view, so that the map need not preserve the old rows for it.
         let changes = { keyspace }.rows.changes;
-        self.write(&changes, sync)
+        let written = self.write(&changes, sync);
+        self.name_index.end_commit(written.is_ok());
+        written
     }
 
     fn write(&mut self, changes: &Changes, sync: bool) -> Result<()> {
@@ -92,7 +97,7 @@ impl Writer {
             let is_single = owners.start + 1 == owners.end;
             stored.scan(owned_by(owners), Direction::Forward, &mut |row, value| {
                 if is_single
-                    && row.get(PREFIX_BYTES - 1) == Some(&(Table::Keys as u8))
+                    && split_key_row(row).is_some()
                     && let Ok(record) = decode(value)
                 {
                     txn.discard_value(&record)?;

@@ -39,6 +39,7 @@ macro_rules! forward_reads {
             fn key_count() -> Outcome<u64>;
             fn deadline_count() -> Outcome<u64>;
             fn visit_keys(from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
+            fn visit_keys_with_prefix(prefix: &[u8], from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
             fn due_keys(now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>>;
             fn string(key: &[u8]) -> Outcome<Option<Bytes>>;
             fn string_range(key: &[u8], start: u64, len: u64) -> Outcome<Bytes>;

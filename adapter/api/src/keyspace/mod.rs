@@ -365,6 +365,11 @@ pub trait Keyspace {
     }
     /// Visits all keys from `from` on in hash order.
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
+    /// Like `visit_keys`, but may skip keys that do not start with `prefix`. Which ones it skips can differ between
+    /// replicas.
+    fn visit_keys_with_prefix(&self, _prefix: &[u8], from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
+        self.visit_keys(from, visit)
+    }
     /// Up to `limit` keys, from all databases, whose own or field deadline is at or before `now_ms`. Empty while
     /// following another server, because that server drives expiry.
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>>;

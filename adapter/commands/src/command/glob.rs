@@ -6,6 +6,9 @@
 use adapter_api::keyspace::Keyspace;
 use adapter_api::usage::Charge;
 
+/// The longest [`prefix`], which is not charged.
+const MAX_PREFIX_BYTES: usize = 1024;
+
 /// Like [`matches()`], but first charges the worst case. If that exceeds the limit, nothing matches and the command fails.
 pub(super) fn matches_metered(keyspace: &dyn Keyspace, pattern: &[u8], text: &[u8]) -> bool {
     // Only what follows a `*` is compared repeatedly.
@@ -39,6 +42,18 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
         t = from + 1;
     }
     pattern[p..].iter().all(|byte| *byte == b'*')
+}
+
+/// What every match starts with: the literal bytes at the start of the pattern, up to a limit.
+pub(super) fn prefix(mut pattern: &[u8]) -> Vec<u8> {
+    let literals = std::iter::from_fn(|| match pattern {
+        [] | [b'*' | b'?' | b'[', ..] => None,
+        [b'\\', byte, rest @ ..] | [byte, rest @ ..] => {
+            pattern = rest;
+            Some(*byte)
+        }
+    });
+    literals.take(MAX_PREFIX_BYTES).collect()
 }
 
 /// Matches one byte against the pattern element at `p`. On a match, returns the index after that element.
@@ -82,7 +97,25 @@ fn match_class(pattern: &[u8], mut p: usize, byte: u8) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use super::{MAX_PREFIX_BYTES, matches, prefix};
+
+    #[test]
+    fn the_prefix_ends_at_the_first_wildcard() {
+        for (pattern, literal) in [
+            ("", ""),
+            ("*a", ""),
+            ("ab*c", "ab"),
+            ("a?", "a"),
+            ("a[b]", "a"),
+            (r"a\*\b]*", "a*b]"),
+            (r"a\", r"a\"),
+        ] {
+            assert_eq!(prefix(pattern.as_bytes()), literal.as_bytes(), "{pattern}");
+        }
+        for len in MAX_PREFIX_BYTES - 1..=MAX_PREFIX_BYTES + 1 {
+            assert_eq!(prefix(&vec![b'a'; len]).len(), len.min(MAX_PREFIX_BYTES));
+        }
+    }
 
     #[test]
     fn patterns_match_as_in_redis() {

@@ -12,6 +12,7 @@ use adapter_api::byte_map::ByteMap;
 use adapter_api::events::{Before, EventBuffer};
 use adapter_api::keyspace::following::ReplayClock;
 use adapter_api::keyspace::{Kind, Order};
+use adapter_api::name_index::{CommitCount, NameIndex};
 use adapter_api::{Applied, DatabaseKey, Lookups, Position, ReadOutcome, Reply};
 use bytes::Bytes;
 
@@ -33,6 +34,8 @@ pub(crate) struct MapKeyspace<'m> {
     pub(crate) has_garbage: bool,
     /// The map, and the first owner whose rows may be written before the commit, because no reader can find them.
     pub(crate) spill_to: Option<(&'m dyn ByteMap, u64)>,
+    /// For a client's read: the name index, and the commits that the view includes.
+    pub(crate) name_index: Option<(&'m NameIndex, CommitCount)>,
     /// The number of savepoints at the last spill.
     spilled_at_depth: usize,
     /// For each savepoint, outermost first: the catalog, and whether rows have been spilled since.
@@ -58,6 +61,7 @@ impl MapKeyspace<'_> {
             now_ms: 0,
             has_garbage: false,
             spill_to: None,
+            name_index: None,
             spilled_at_depth: 0,
             savepoints: Vec::new(),
             replay: ReplayClock::default(),

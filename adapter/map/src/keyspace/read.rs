@@ -6,11 +6,30 @@ use adapter_api::keyspace::{
     Following, KeyVisitor, Keyspace, Kind, MAX_DATABASES, MemberVisitor, Meta, NameVisitor, Order,
     PairVisitor, Point, RecordVisitor, ScoreStart, ScoreVisitor, following,
 };
+use adapter_api::name_index::{Search, StoredKeyVisitor, StoredKeys};
 use adapter_api::reserved::ADOPTION;
 use bytes::Bytes;
 
 use super::MapKeyspace;
 use crate::schema::{PREFIX_BYTES, Record, Table, decode, number_to_score, score_to_number, split};
+
+impl StoredKeys for MapKeyspace<'_> {
+    fn visit_stored(&self, from: Point, visit: &mut StoredKeyVisitor<'_>) -> Outcome<()> {
+        let Some(database) = self.catalog.databases.get(&self.selected()) else { return Ok(()) };
+        Ok(self.rows.scan(
+            Table::Keys.starting_at(database.id, from.0),
+            Direction::Forward,
+            &mut |row, value| {
+                let ((point, key), record) = (split(row)?, decode(value)?);
+                Ok(visit(Point(point), key, self.is_visible(key, &record).then(|| record.meta())))
+            },
+        )?)
+    }
+
+    fn live_meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
+        Ok(self.live(key)?.map(|record| record.meta()))
+    }
+}
 
 impl Keyspace for MapKeyspace<'_> {
     fn now_ms(&self) -> u64 {
@@ -74,19 +93,16 @@ impl Keyspace for MapKeyspace<'_> {
     }
 
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
-        let Some(database) = self.catalog.databases.get(&self.selected()) else { return Ok(()) };
-        Ok(self.rows.scan(
-            Table::Keys.starting_at(database.id, from.0),
-            Direction::Forward,
-            &mut |row, value| {
-                let ((point, key), record) = (split(row)?, decode(value)?);
-                Ok(if self.is_visible(key, &record) {
-                    visit(Point(point), key, &record.meta())
-                } else {
-                    Flow::Continue(())
-                })
-            },
-        )?)
+        self.visit_live(from..=Point::MAX, visit).map(drop)
+    }
+
+    fn visit_keys_with_prefix(&self, prefix: &[u8], from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
+        let Some(((index, commits), database)) =
+            self.name_index.zip(self.catalog.databases.get(&self.selected()))
+        else {
+            return self.visit_keys(from, visit);
+        };
+        index.visit(self, Search { commits, database: database.id, keys: database.keys, prefix }, from, visit)
     }
 
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>> {
@@ -101,7 +117,7 @@ impl Keyspace for MapKeyspace<'_> {
     }
 
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
-        let meta = self.live(key)?.map(|record| record.meta());
+        let meta = self.live_meta(key)?;
         if self.selected() < MAX_DATABASES {
             let mut lookups = self.lookups.get();
             let count = if meta.is_some() { &mut lookups.hits } else { &mut lookups.misses };

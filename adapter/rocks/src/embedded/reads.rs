@@ -107,7 +107,7 @@ pub(crate) fn run_read(
                 result => return Some(outcome(&view, result)),
             }
         }
-        let view = View::fixed(store, now_ms).with(remote).of(database);
+        let view = View::indexed(store, now_ms).with(remote).of(database);
         match command::read_resolved(&view, spec, args, seed) {
             Err(Stop::Pending) if has_missing() => None,
             result => Some(outcome(&view, result)),
@@ -149,7 +149,7 @@ pub(crate) fn run_reads(
         }
     }
     attempt.run_slowly(|| {
-        let view = View::fixed(store, now_ms).with(remote);
+        let view = View::indexed(store, now_ms).with(remote);
         let outcomes = run_all(&view, calls, || remote.is_none_or(RemoteValues::keep_looking));
         // Commands after the first miss were run only to collect their missing values.
         outcomes.filter(|_| !remote.is_some_and(RemoteValues::has_missing))

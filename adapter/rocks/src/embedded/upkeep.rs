@@ -77,6 +77,7 @@ impl Upkeep {
                     reclaimer.start_after_deletions(host.store());
                     compact_bursts(&host.store());
                     host.store().scan_cache.expire(began);
+                    host.store().charge_name_index();
                     let ended = Instant::now();
                     next_look = ended + QUIET.max(throttle.pause_after(began, ended));
                 }

@@ -63,7 +63,7 @@ fn keys_among(sees: Sees<'_>, keyspace: &dyn Keyspace, call: &Call<'_>) -> Outco
     let pattern = call.arg(1);
     let mut found = Vec::new();
     meter::stream(keyspace)?;
-    keyspace.visit_keys(Point(0), &mut |_, key, _| {
+    keyspace.visit_keys_with_prefix(&glob::prefix(pattern), Point(0), &mut |_, key, _| {
         if sees(key) && (pattern == b"*" || glob::matches_metered(keyspace, pattern, key)) {
             meter::hold(keyspace, key.len());
             found.push(Reply::bulk(key));
@@ -77,7 +77,8 @@ fn scan_among(sees: Sees<'_>, keyspace: &dyn Keyspace, call: &Call<'_>) -> Outco
     let args = scan::parse_for_keys(keyspace, call)?;
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
-    keyspace.visit_keys(from, &mut |point, key, meta| {
+    let prefix = args.pattern.map(glob::prefix).unwrap_or_default();
+    keyspace.visit_keys_with_prefix(&prefix, from, &mut |point, key, meta| {
         pager.offer(keyspace, point, key, |items| {
             let name = meta.kind.name().as_bytes();
             if sees(key) && args.kind_filter.is_none_or(|filter| filter.eq_ignore_ascii_case(name)) {

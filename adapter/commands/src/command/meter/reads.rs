@@ -69,6 +69,11 @@ impl<'m, K: Deref<Target: Keyspace>> Limited<'m, K> {
         if fits { Flow::Continue(()) } else { Flow::Break(()) }
     }
 
+    /// Whether the call may depend on its storage. In the log and in a script, it must be the same on all.
+    fn is_local(&self) -> bool {
+        self.inner.cluster_version() == u16::MAX && !self.meter.is_for_script()
+    }
+
     /// Fails before a part of a string is read if it does not fit.
     fn check_string(&self, key: &[u8], start: u64, len: u64) -> Outcome<()> {
         let left = self.meter.left().memory;
@@ -181,10 +186,18 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
         let _ = self.charge(Charge::Work(bytes));
     }
 
-    /// In the log and in a script, a command must make the same calls on every storage.
     fn zset_is_ranked(&self, key: &[u8]) -> Outcome<bool> {
-        let is_local = self.inner.cluster_version() == u16::MAX && !self.meter.is_for_script();
-        if is_local { self.inner.zset_is_ranked(key) } else { Ok(true) }
+        if self.is_local() { self.inner.zset_is_ranked(key) } else { Ok(true) }
+    }
+
+    fn visit_keys_with_prefix(&self, prefix: &[u8], from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
+        self.work(SEEK, 0)?;
+        let prefix = if self.is_local() { prefix } else { b"" };
+        self.inner.visit_keys_with_prefix(prefix, from, &mut |point, key, meta| {
+            self.element(1, key.len())?;
+            visit(point, key, meta)
+        })?;
+        self.meter.check()
     }
 
     fn hash_len(&self, key: &[u8]) -> Outcome<u64> {

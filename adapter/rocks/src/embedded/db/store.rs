@@ -8,6 +8,7 @@ use std::sync::{Arc, RwLock, Weak};
 use adapter_api::blocking;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Following};
+use adapter_api::name_index::NameIndex;
 use adapter_api::reserved::ADOPTION;
 use conf::Storage;
 use parking_lot::Mutex;
@@ -79,6 +80,7 @@ pub(crate) struct Store {
     pub(super) seal_rows_at: usize,
     pub(crate) row_cache: RowCache,
     pub(crate) scan_cache: ScanCache,
+    pub(crate) name_index: NameIndex,
     pub(super) write_sets: WriteSets,
     /// The work that commands have requested.
     pub(crate) chores: MaintenanceQueue,
@@ -224,6 +226,7 @@ impl Store {
             seal_rows_at: (memory / 8).min(MAX_BUFFERED_ROW_BYTES),
             row_cache: RowCache::new(memory / 4),
             scan_cache: ScanCache::new(cache, setup.storage.block_cache_bytes),
+            name_index: NameIndex::new(&setup.storage),
             write_sets: WriteSets::default(),
             chores: MaintenanceQueue::default(),
             is_compacting: AtomicBool::new(false),

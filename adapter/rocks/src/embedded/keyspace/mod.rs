@@ -5,6 +5,7 @@
 //! | [`reader`] | what reading needs: look-ups and ordered scans |
 //! | [`typed`] | records and values of any reader, with the record read last |
 //! | [`read`] | [`Keyspace`](adapter_api::Keyspace) over them |
+//! | [`names`] | the keys of a database, for scans and the name index |
 //! | [`members`], [`packing`] | reading and writing elements, packed or in rows |
 //! | [`scores`], [`tree`] | sorted sets in the order of scores, and their counted tree |
 //! | [`spans`] | the positions of a list's elements |
@@ -17,6 +18,7 @@ mod fields;
 mod keys;
 pub(crate) mod lists;
 pub(crate) mod members;
+mod names;
 mod packing;
 mod read;
 pub(crate) mod reader;

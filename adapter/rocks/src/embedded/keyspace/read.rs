@@ -9,12 +9,13 @@ use adapter_api::keyspace::{
     KeyVisitor, Keyspace, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
     ScoreStart, ScoreVisitor, stored_clock_offset,
 };
+use adapter_api::name_index::{Search, StoredKeys};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::embedded::db::entries::Entries;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::names::{ranges_from, split_name};
+use crate::embedded::db::names::split_name;
 use crate::embedded::db::schema::{
     Family, Record, deadline_key, decode_score, meta_start, place_key, place_range, record_key,
     split_deadline_key, split_meta_key, split_record_key,
@@ -136,27 +137,17 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
     }
 
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
-        let id = self.source.database_id(self.database.get())?;
-        for range in ranges_from(id, from) {
-            let flow = self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
-                let (_, name) = split_meta_key(place)?;
-                let record = if self.source.is_walk() {
-                    self.remember_stored(name, bytes)?
-                } else {
-                    Record::decode(bytes)?.0
-                };
-                if record.is_due(self.now_ms) {
-                    self.note_expired(name);
-                    return Ok(Flow::Continue(()));
-                }
-                let (_, key) = split_name(name);
-                Ok(visit(Point::of(key), key, &record.meta()))
-            })?;
-            if flow.is_break() {
-                break;
-            }
-        }
-        Ok(())
+        self.visit_live(from..=Point::MAX, visit).map(drop)
+    }
+
+    fn visit_keys_with_prefix(&self, prefix: &[u8], from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
+        let Some(commits) = self.commits else { return self.visit_keys(from, visit) };
+        let database = self.source.database_id(self.database.get())?.into();
+        let search = Search { commits, database, keys: self.key_count()?, prefix };
+        let store = self.source.store();
+        let visited = store.name_index.visit(self, search, from, visit);
+        store.charge_name_index();
+        visited
     }
 
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>> {

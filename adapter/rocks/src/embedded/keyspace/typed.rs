@@ -7,6 +7,7 @@ use std::rc::Rc;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::following::ReplayClock;
 use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point, gather};
+use adapter_api::name_index::CommitCount;
 use bytes::Bytes;
 
 use crate::embedded::db::names::{Name, name_of, split_name};
@@ -44,6 +45,8 @@ pub(crate) struct TypedKeyspace<S> {
     lookups: Cell<Lookups>,
     /// Cached because every `XADD` reads it.
     pub(super) clock_offset: Cell<Option<i64>>,
+    /// The commits that the view includes, if it may use the name index.
+    pub(super) commits: Option<CommitCount>,
 }
 
 /// The record read last, with the value of a short string.
@@ -115,6 +118,7 @@ impl<S> TypedKeyspace<S> {
             expired: RefCell::default(),
             lookups: Cell::default(),
             clock_offset: Cell::default(),
+            commits: None,
         }
     }
 

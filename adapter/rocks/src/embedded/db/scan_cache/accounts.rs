@@ -60,18 +60,23 @@ struct Copy {
     reserved: usize,
 }
 
-/// The memory that the block cache and the copies share, in bytes.
+/// The memory that the block cache, the copies and the name index share, in bytes.
 struct Memory {
     block_cache: Cache,
     capacity: usize,
     reserved: usize,
+    name_index: usize,
 }
 
 impl Memory {
     fn set_reserved(&mut self, bytes: usize) {
         if std::mem::replace(&mut self.reserved, bytes) != bytes {
-            self.block_cache.set_capacity(self.capacity - bytes);
+            self.resize();
         }
+    }
+
+    fn resize(&mut self) {
+        self.block_cache.set_capacity((self.capacity - self.reserved).saturating_sub(self.name_index));
     }
 
     fn release(&mut self, account: &mut Account) {
@@ -95,7 +100,7 @@ impl Accounts {
             opened: 0,
             requests: VecDeque::new(),
             period_ends: Instant::now() + PERIOD,
-            memory: Memory { block_cache, capacity, reserved: 0 },
+            memory: Memory { block_cache, capacity, reserved: 0, name_index: 0 },
         }
     }
 
@@ -225,6 +230,12 @@ impl Accounts {
             reserved: 0,
         }));
         Some((part, account.credit))
+    }
+
+    pub(super) fn set_name_index_bytes(&mut self, bytes: usize) {
+        if std::mem::replace(&mut self.memory.name_index, bytes) != bytes {
+            self.memory.resize();
+        }
     }
 
     /// The memory that is left for copies. None is evicted for another, because alternating scans would then only copy.

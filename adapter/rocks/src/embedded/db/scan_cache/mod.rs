@@ -84,6 +84,12 @@ impl ScanCache {
 }
 
 impl Store {
+    /// Takes the memory that the name index now has from the block cache.
+    pub(crate) fn charge_name_index(&self) {
+        let bytes = self.name_index.bytes();
+        self.scan_cache.lock().set_name_index_bytes(bytes);
+    }
+
     /// Scans the rows as of `commits`, under the `pending` effects of a run. `uncached` does the same without a copy.
     pub(crate) fn scan_cached(
         &self,

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use adapter_api::keyspace::{Direction, Keyspace, KeyspaceMut, Kind};
+use adapter_api::keyspace::{Direction, Keyspace, KeyspaceMut, Kind, Point};
 use adapter_commands::command::random::SeededRng;
 
 use super::accounts::{MAX_CHANGED_BYTES, MAX_NEW_ACCOUNTS, MIN_PRICE, PERIOD, SEEK, WRITE};
@@ -279,4 +279,18 @@ fn runs_and_views_see_their_own_rows_through_random_commits() {
         served += copies.filter(|(_, changes)| !changes.is_empty()).count();
     }
     assert!(served > 300, "only {served} copies had changes");
+}
+
+#[test]
+fn the_name_index_borrows_from_the_block_cache_until_it_is_dropped() {
+    let (_dir, store) = new_store();
+    let lent = || 2 * ROOM - store.property("rocksdb.block-cache-capacity") as usize / Family::ALL.len();
+    commit(&store, |txn| (0..5000_u64).try_for_each(|key| txn.string_put(&key.to_le_bytes(), b"", None)));
+    View::indexed(&store, 0)
+        .visit_keys_with_prefix(b"a", Point(0), &mut |_, _, _| Flow::Continue(()))
+        .unwrap();
+    assert_eq!(lent(), 5000 * 16);
+    commit(&store, |txn| txn.clear());
+    store.charge_name_index();
+    assert_eq!(lent(), 0);
 }

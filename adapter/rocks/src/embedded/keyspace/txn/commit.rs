@@ -4,8 +4,19 @@ use adapter_api::error::StorageError;
 
 use super::{Overlay, Spill};
 use crate::embedded::db::commit::Commit;
-use crate::embedded::db::schema::Family;
+use crate::embedded::db::effects::Effects;
+use crate::embedded::db::names::split_name;
+use crate::embedded::db::schema::{Family, split_point};
 use crate::embedded::offload::dirty_log::{DirtySet, moved_marker};
+
+/// The keys that these records create or remove, each with the id of its database and whether it exists afterwards.
+fn created_or_removed(records: &Effects) -> impl Iterator<Item = (u64, &[u8], bool)> {
+    let changed = records.unordered().filter(|(_, effect)| effect.is_new || effect.value.is_none());
+    changed.filter_map(|(place, effect)| {
+        let (id, key) = split_name(split_point(place.bytes())?.1);
+        Some((id.into(), key, effect.value.is_some()))
+    })
+}
 
 impl Overlay<'_> {
     /// Whether the run may be committed to memory only. Reads of the buffer ignore range deletions inside live content
@@ -31,6 +42,7 @@ impl Overlay<'_> {
         }
         store.set_following(following.max(store.following()));
         store.chores.note_deletes(&pending);
+        store.name_index.begin_commit(created_or_removed(&pending[Family::Meta as usize]));
         let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
         let committed = if is_buffered {
             store.buffer(commit)
@@ -38,6 +50,7 @@ impl Overlay<'_> {
             // A snapshot load needs no dirty log entry, because a full refill follows it.
             store.commit(commit, spill != Spill::Everything)
         };
+        store.name_index.end_commit(committed.is_ok() && !cleared);
         let (loading, following) = if committed.is_ok() { (loading, following) } else { before };
         store.set_loading(loading);
         store.set_following(following);
