@@ -2,6 +2,7 @@
 //! requires a new cluster version.
 
 use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::Keyspace;
 
 use crate::command::legacy;
 
@@ -26,13 +27,15 @@ pub(super) const TOO_MUCH_WORK: Stop =
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     steps: usize,
+    /// Those that the command's meter has been charged.
+    reported: usize,
     /// See [`legacy::has_unchecked_paths`].
     pub(super) has_old_paths: bool,
 }
 
 impl Budget {
     pub(super) fn at_version(version: u16) -> Self {
-        Self { steps: 0, has_old_paths: legacy::has_unchecked_paths(version) }
+        Self { steps: 0, reported: 0, has_old_paths: legacy::has_unchecked_paths(version) }
     }
 
     /// Counts steps, and fails once there are too many.
@@ -46,9 +49,10 @@ impl Budget {
         self.spend(1 + bytes / STEP_BYTES)
     }
 
-    /// The work as bytes, which is how scripts are charged for it.
-    pub(super) fn as_bytes(&self) -> u64 {
-        (self.steps.min(MAX_STEPS) * STEP_BYTES) as u64
+    /// Charges the command's meter for the work since the last report.
+    pub(super) fn report(&mut self, keyspace: &dyn Keyspace) {
+        let steps = self.steps.min(MAX_STEPS);
+        keyspace.count_work(((steps - std::mem::replace(&mut self.reported, steps)) * STEP_BYTES) as u64);
     }
 }
 

@@ -184,6 +184,7 @@ impl<'a> Document<'a> {
             if is_narrow && let Some(window) = Window::find(&mut self.records, header, path, part, budget)? {
                 let text = window.text(&mut self.records)?;
                 let parsed = parse_stored(&text, budget)?;
+                budget.spend(path.text.len())?;
                 let rest = path.within(window.depth);
                 let omitted = if rest.is_root() { window.omitted() } else { Omitted::default() };
                 (self.root, *loaded) = (parsed.value, Some((window, (text.len(), parsed.values))));

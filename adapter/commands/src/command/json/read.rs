@@ -16,7 +16,7 @@ use super::parse::Parsed;
 use super::path::{Path, equal};
 use super::tree::Part;
 use crate::command::arg::{int, is};
-use crate::command::{Call, text};
+use crate::command::{Call, legacy, text};
 
 /// Steps for each element of a reply.
 const REPLY_STEPS: usize = 3;
@@ -125,6 +125,10 @@ pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget
         };
         let text = stored.map_or(Ok(None), |stored| render(stored, &path, Style::default(), budget))?;
         replies.push(Reply::bulk_or_null(text.map(Into::into)));
+        // Little is read of a tree, so only the limit on work ends a long list of keys.
+        if !legacy::lacks_json_trees(keyspace) {
+            budget.report(keyspace);
+        }
     }
     Ok(Reply::Array(replies))
 }

@@ -25,7 +25,7 @@ fn reading(
 ) -> Outcome<Reply> {
     let mut budget = Budget::at_version(keyspace.cluster_version());
     let reply = run(keyspace, call, &mut budget);
-    keyspace.count_work(budget.as_bytes());
+    budget.report(keyspace);
     reply
 }
 
@@ -37,7 +37,7 @@ fn writing(
 ) -> Outcome<Reply> {
     let mut budget = Budget::at_version(keyspace.cluster_version());
     let reply = run(keyspace, call, &mut budget);
-    keyspace.count_work(budget.as_bytes());
+    budget.report(keyspace);
     reply
 }
 

@@ -1,4 +1,5 @@
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, STREAM_END};
+use adapter_api::usage::Usage;
 use adapter_api::version::{CURRENT, PREVIOUS};
 use adapter_memory::MemoryKeyspace;
 use rand::rngs::StdRng;
@@ -185,6 +186,16 @@ fn the_cost_of_one_path_does_not_follow_the_size_of_the_document() {
         assert!(large.kept.work < 2 * small.kept.work, "{call}: {small:?}, {large:?}");
         assert!(large.kept.disk < 4 * LEAF_BYTES as u64, "{call}: {large:?}");
     }
+}
+
+#[test]
+fn a_read_of_many_trees_stops_at_the_work_limit() {
+    const LIMIT: u64 = 10_000;
+    let mut keyspace = keyspace_with(CURRENT, &format!("[{},[{}0]]", string(MAX_INLINE), "0,".repeat(1000)));
+    let meter = Budget::new(Usage::new(u64::MAX, LIMIT, u64::MAX)).meter(&[]);
+    let line = format!("JSON.MGET{} $[1][*]", " d".repeat(1000));
+    assert!(write(&mut Limited::new(&mut keyspace, &meter), &words(&line), 1).is_err());
+    assert!((LIMIT..2 * LIMIT).contains(&meter.measured().kept.work));
 }
 
 #[test]
