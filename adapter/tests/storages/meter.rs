@@ -197,6 +197,33 @@ async fn a_command_whose_reply_exceeds_the_limit_is_rolled_back_and_deferred() {
 }
 
 #[tokio::test]
+async fn chained_scopes_are_deferred_together_and_refused_alone() {
+    let all = Replicas::with("SETRANGE v 40000 x; SETRANGE w 600000 x").await;
+    let apply = async |middle: &str, is_transaction, reply_limit| {
+        let scope = Scope { is_deferrable: true, reply_limit, ..Scope::new(SMALL) };
+        let groups = [
+            in_scope("DEL a b c; GET v", scope),
+            in_scope(middle, Scope { is_transaction, is_chained: true, ..scope }),
+            in_scope("INCR b", Scope { is_transaction: true, is_chained: true, ..scope }),
+            in_scope("INCR c", scope),
+        ];
+        let replies = all.apply(Batch::new(1, 2, &groups)).await;
+        (Deferral::of(&replies).map(|it| it.answered), all.run("EXISTS a; EXISTS b; EXISTS c", AMPLE).await)
+    };
+    for (middle, is_transaction, reply_limit, answered, exist) in [
+        ("INCR a; GET v", false, Some(128 << 10), None, [1, 1, 1]),
+        ("INCR a; GET v", false, Some(64 << 10), Some(3), [1, 0, 1]),
+        ("INCR a; GET v", true, Some(64 << 10), Some(2), [0, 0, 1]),
+        ("BLPOP q 0; INCR a", false, None, Some(3), [0, 0, 1]),
+        ("BLPOP q 0; INCR a", true, None, None, [1, 1, 1]),
+        ("INCR a; GET w; GET w", true, None, None, [0, 1, 1]),
+    ] {
+        let expected = (answered, exist.map(Reply::Integer).to_vec());
+        assert_eq!(apply(middle, is_transaction, reply_limit).await, expected, "{middle}, {is_transaction}");
+    }
+}
+
+#[tokio::test]
 async fn the_replies_of_a_scope_share_its_limit() {
     let all = Replicas::with(&large_keys()).await;
     let groups = [(); 2].map(|()| with_reply_limit(&"LPOP l;".repeat(5), 64 << 10, false));

@@ -81,19 +81,19 @@ impl Blocked {
     }
 
     /// Proposes `commands`, serves the attached clients, and returns the replies to the first `own` commands, which
-    /// are the caller's. `pop` is the blocking pop among those, if there is one.
+    /// are the caller's. `pops` are the blocking pops among those.
     pub(crate) async fn propose_with_pops(
         self: &Arc<Self>,
         commands: CommandBuffer,
         own: usize,
-        pop: Option<Box<Pop>>,
+        pops: Vec<Pop>,
         AttachedPops(joined): AttachedPops,
     ) -> Result<Committed, ProposeError> {
         let this = Arc::clone(self);
         // Spawned so that the blocked clients are served even if the writer disconnects.
         let done = self.in_flight.spawn(async move {
             let of_joined = || pops_of(own, joined.iter().map(|(_, waiter)| waiter));
-            let pops = || pop.map(|pop| *pop).into_iter().chain(of_joined()).collect();
+            let pops = || pops.into_iter().chain(of_joined()).collect();
             let mut outcome = this.propose_pops(commands, pops).await;
             let replies = match &mut outcome {
                 Ok(committed) => committed.replies.split_off(own.min(committed.replies.len())),

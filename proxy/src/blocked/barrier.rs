@@ -4,6 +4,8 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use adapter::CommandBuffer;
+use adapter::command::blocking::HANDOVER;
 use raft::proxies::LeaderPlace;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -22,6 +24,11 @@ pub(crate) type KeyHash = u32;
 
 pub(crate) fn key_hash(key: &[u8]) -> KeyHash {
     xxhash_rust::xxh3::xxh3_64(key) as KeyHash
+}
+
+/// The argument of [`HANDOVER`].
+pub(crate) fn encode_hashes(keys: &[KeyHash]) -> Vec<u8> {
+    keys.iter().flat_map(|key| key.to_le_bytes()).collect()
 }
 
 /// The keys on which clients are blocked.
@@ -54,6 +61,36 @@ impl Blocked {
         let _ =
             timeout(REGISTRATION_TIMEOUT, self.reported.subscribe().wait_for(|reported| *reported >= last))
                 .await;
+    }
+
+    /// Makes a follower's pipeline stop at each [`HANDOVER`] on whose keys clients are blocked.
+    pub(crate) fn mark_handovers(&self, commands: &mut CommandBuffer) {
+        if self.queue.is_empty() {
+            return;
+        }
+        let awaited = std::cell::LazyCell::new(|| self.queue.awaited());
+        let is_due = |args: &[&[u8]]| match args {
+            [name, keys] if *name == HANDOVER.as_bytes() => {
+                keys.as_chunks().0.iter().any(|key| awaited.contains(KeyHash::from_le_bytes(*key)))
+            }
+            _ => false,
+        };
+        let (mut reader, mut args, mut has_due) = (commands.commands(), Vec::new(), false);
+        while !has_due && reader.next_into(&mut args).unwrap_or(false) {
+            has_due = is_due(&args);
+        }
+        let mark = |args: &mut Vec<&[u8]>| {
+            if is_due(args) {
+                args.truncate(1);
+            }
+            true
+        };
+        if has_due && let Ok(mut marked) = commands.commands().rewrite(mark) {
+            if commands.keeps_place() {
+                marked.keep_place();
+            }
+            *commands = marked;
+        }
     }
 
     /// Waits until the elements that entries up to `index` added to `keys` are handed to blocked clients. Returns the

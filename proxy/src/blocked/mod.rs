@@ -42,7 +42,7 @@ use std::sync::{Arc, Mutex};
 
 use adapter::Reply;
 use adapter::command::blocking::Wait;
-pub(crate) use barrier::{BlockedKeys, KeyHash, key_hash};
+pub(crate) use barrier::{BlockedKeys, KeyHash, encode_hashes, key_hash};
 use bytes::Bytes;
 use message::PeerRequest;
 pub(crate) use put_back::Pop;

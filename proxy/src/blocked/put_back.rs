@@ -14,6 +14,7 @@ use super::Blocked;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A blocking pop among proposed commands.
+#[derive(Clone)]
 pub(crate) struct Pop {
     /// The position of its reply.
     pub(crate) place: usize,

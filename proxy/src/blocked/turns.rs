@@ -116,7 +116,7 @@ impl Blocked {
 /// The memory for the replies to this many pops, on the account of the first. Waits only if a limit is `needed`.
 async fn reserve_replies(account: &Arc<Account>, needed: Option<u64>, pops: usize) -> ReplyMemory {
     let Some(limit) = needed else {
-        let mut guess = account.guess_replies();
+        let mut guess = account.guess_replies(false);
         // Each client has a free limit of its own.
         guess.limit = guess.limit.max(account.free_reply_limit().map(|limit| limit << pops.ilog2()));
         return guess;

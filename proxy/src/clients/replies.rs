@@ -122,6 +122,12 @@ impl Replies {
         is_granted
     }
 
+    /// What large replies leave of one share of the limit. It is 0 while a command waits.
+    pub(crate) fn idle(&self, bound: usize) -> usize {
+        let totals = self.totals();
+        if totals.waiting > 0 { 0 } else { (bound / SHARES).saturating_sub(totals.small + totals.large) }
+    }
+
     /// Ends a reservation.
     pub(crate) fn release(&self, bytes: usize) {
         let mut totals = self.totals();

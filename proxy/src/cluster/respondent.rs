@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use adapter::CommandBuffer;
 use bytes::{Buf, Bytes};
 use futures_util::future::join_all;
 use raft::Handle;
@@ -182,5 +183,11 @@ impl ProxyHandler for Responder {
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes> {
         let answer = self.clone().answer(from, question);
         Box::pin(async { answer.await.unwrap_or_default() })
+    }
+
+    fn review(&self, commands: &mut CommandBuffer) {
+        if let Some(blocked) = self.blocked.upgrade() {
+            blocked.mark_handovers(commands);
+        }
     }
 }

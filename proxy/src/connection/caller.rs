@@ -15,6 +15,7 @@ use crate::local_commands::databases::selected;
 use crate::local_commands::in_log::LogContext;
 use crate::resp::RequestLimits;
 use crate::resp::errors::{Unserved, is_failure};
+use crate::resp::lookup::Found;
 use crate::session::Session;
 use crate::shared::Shared;
 use crate::shared::account::Account;
@@ -119,6 +120,13 @@ impl Caller {
         }
         let code = if self.session.cluster_aware { "CLUSTERDOWN" } else { "LOADING" };
         Ok(Some(Reply::Error(format!("{code} {reason}").into())))
+    }
+
+    /// Counts a command as failed if its reply is an error.
+    pub(super) fn count_failure(&self, found: Found, reply: &Reply) {
+        if reply.is_error() {
+            self.shared.stats.by_command.failed(found.spec, 1);
+        }
     }
 
     /// Adds a call to the slow log if it was slow. `more` other calls ran with it.

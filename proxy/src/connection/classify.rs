@@ -4,10 +4,9 @@ use adapter::Stop;
 use adapter::command::generic::shows_foreign_keys;
 use adapter::command::{Group, Handler, blocking};
 use adapter::error::Outcome;
-use conf::Consistency;
 
-use super::commands::group::ReadCall;
-use super::commands::inline_reads::InlineKind;
+use super::commands::pubsub::publishes;
+use super::commands::reads::ReadCall;
 use crate::local_commands::consistency::{ReadAtLevel, leveled};
 use crate::local_commands::in_log::script_reads_by_log;
 use crate::resp::lookup::Found;
@@ -23,12 +22,8 @@ const NOT_AT_A_LEVEL: Stop = Stop::text(
 
 /// How a command runs.
 pub(super) enum Action {
-    /// Joins the log entry of the current group.
-    Write(Found),
-    /// Joins the reads of the current group.
-    Read(ReadCall, Consistency),
-    /// Runs alone, after the current group.
-    Alone(Kind, Found),
+    Read(ReadCall),
+    Run(Kind, Found),
     /// Failed an admission check.
     Reject(Stop),
     /// A `RAFT.READ` with invalid arguments.
@@ -37,9 +32,11 @@ pub(super) enum Action {
     Disconnect,
 }
 
-/// The commands that run alone.
+/// The commands other than reads.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
+    Write,
+    Publish,
     /// Any command after `MULTI`.
     Queued,
     Blocking,
@@ -47,13 +44,6 @@ pub(super) enum Kind {
     Watch,
     /// Any other command that the proxy answers itself.
     Front,
-}
-
-impl Action {
-    /// Whether the commands before this one must be answered first.
-    pub(super) fn ends_group(&self) -> bool {
-        matches!(self, Self::Alone(..) | Self::Reject(_) | Self::Fail(_))
-    }
 }
 
 /// Classifies the request with this index.
@@ -69,27 +59,29 @@ pub(super) fn classify(
         Err(stop) => return Action::Reject(stop),
     };
     let (spec, tracks) = (found.spec, session.tracker.remembers(found.spec));
-    let read = |inner, before| {
-        let finds_own_keys = session.user.as_ref().is_some_and(|user| shows_foreign_keys(user, inner));
-        ReadCall { found, rides: InlineKind::of(inner), request, before, tracks, finds_own_keys }
+    let read = |spec, before, consistency| {
+        let finds_own_keys = session.user.as_ref().is_some_and(|user| shows_foreign_keys(user, spec));
+        let database = session.database;
+        Action::Read(ReadCall { found, spec, database, consistency, request, before, tracks, finds_own_keys })
     };
     match spec.handler {
-        _ if session.transaction.is_some() => Action::Alone(Kind::Queued, found),
-        _ if blocking::waits(spec, args) => Action::Alone(Kind::Blocking, found),
-        _ if spec.group == Group::PubSub => Action::Alone(Kind::PubSub, found),
+        _ if session.transaction.is_some() => Action::Run(Kind::Queued, found),
+        _ if blocking::waits(spec, args) => Action::Run(Kind::Blocking, found),
+        _ if spec.group == Group::PubSub && publishes(spec) => Action::Run(Kind::Publish, found),
+        _ if spec.group == Group::PubSub => Action::Run(Kind::PubSub, found),
         _ if spec.handler.may_write() || script_reads_by_log(spec, &session.user, tracks) => {
-            Action::Write(found)
+            Action::Run(Kind::Write, found)
         }
-        Handler::Read(_) => Action::Read(read(spec, 0), session.consistency),
+        Handler::Read(_) => read(spec, 0, session.consistency),
         _ if spec.name == READ => match leveled(args) {
             Ok(ReadAtLevel { spec, .. }) if script_reads_by_log(spec, &session.user, false) => {
                 Action::Reject(NOT_AT_A_LEVEL)
             }
-            Ok(ReadAtLevel { consistency, before, spec }) => Action::Read(read(spec, before), consistency),
+            Ok(ReadAtLevel { consistency, before, spec }) => read(spec, before, consistency),
             Err(stop) => Action::Fail(stop),
         },
-        _ if spec.name == "watch" => Action::Alone(Kind::Watch, found),
-        _ => Action::Alone(Kind::Front, found),
+        _ if spec.name == "watch" => Action::Run(Kind::Watch, found),
+        _ => Action::Run(Kind::Front, found),
     }
 }
 

@@ -36,3 +36,17 @@ pub(crate) enum Closed {
     #[error("{0}")]
     Io(#[from] io::Error),
 }
+
+/// Why the commands of a pipeline stop being dispatched.
+#[derive(Debug)]
+pub(crate) enum Interrupt {
+    Closed(Closed),
+    /// A command has blocked. The pipeline continues at the request with this index, which may have been admitted before.
+    Resume(usize),
+}
+
+impl From<Closed> for Interrupt {
+    fn from(closed: Closed) -> Self {
+        Self::Closed(closed)
+    }
+}

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use adapter::command::Flags;
-use adapter::{Lookups, Reply, Spec};
+use adapter::{Lookups, Spec};
 
 use super::caller::Caller;
 use super::socket::Written;
@@ -11,11 +11,11 @@ use crate::resp::Requests;
 use crate::resp::lookup::Found;
 
 /// Statistics of the current pipeline that are not yet in the shared counters.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Counts {
     lookups: Lookups,
-    /// The last command and its parent, for `CLIENT LIST`.
-    last: Option<(&'static Spec, Option<&'static Spec>)>,
+    /// The last command, for `CLIENT LIST`.
+    last: Option<Found>,
     /// The commands of the current group. Consecutive calls of one command are one item.
     group: Vec<(&'static Spec, u64)>,
 }
@@ -32,28 +32,22 @@ impl Counts {
 
     /// Sets the last command without counting it.
     pub(super) fn set_last(&mut self, found: Option<Found>) {
-        self.last = found.map(|found| (found.spec, found.parent));
+        self.last = found;
+    }
+
+    pub(super) fn last(&self) -> Option<Found> {
+        self.last
     }
 
     /// Shows the last command in `CLIENT LIST` while it runs.
     pub(super) fn show_last(&self, caller: &Caller) {
-        caller.client.shown().last = self.last;
+        caller.client.shown().last = self.last.map(|found| (found.spec, found.parent));
     }
 
     /// Adds the keyspace hits and misses of a read.
     pub(super) fn add_lookups(&mut self, Lookups { hits, misses }: Lookups) {
         self.lookups.hits += hits;
         self.lookups.misses += misses;
-    }
-
-    /// Counts the commands of the group that failed. The replies start at the command with the index `first`.
-    pub(super) fn add_failures(&self, caller: &Caller, first: usize, replies: &[Reply]) {
-        if replies.iter().any(Reply::is_error) {
-            let specs = self.group.iter().flat_map(|(spec, times)| (0..*times).map(|_| *spec));
-            for (spec, _) in specs.skip(first).zip(replies).filter(|(_, reply)| reply.is_error()) {
-                caller.shared.stats.by_command.failed(spec, 1);
-            }
-        }
     }
 
     /// Counts all commands of the group as failed.
@@ -97,7 +91,7 @@ impl Counts {
         let now = Instant::now();
         stats.worked(now);
         let mut shown = caller.client.shown();
-        shown.last = self.last.take();
+        shown.last = self.last.take().map(|found| (found.spec, found.parent));
         shown.active = now;
         shown.commands += commands;
         shown.protocol = session.protocol;

@@ -14,7 +14,7 @@
 //! | [`classify`] | how an admitted command runs |
 //! | [`commands`] | runs it |
 //! | [`reservation`] | waits for the memory of a reply |
-//! | `write` | proposes writes to Raft and collects their replies |
+//! | [`proposal`], `write` | proposes writes to Raft and collects their replies |
 //! | [`in_process`] | runs the console's commands, without a socket |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
 //!
@@ -39,6 +39,7 @@ pub(crate) mod fixture;
 pub(crate) mod in_process;
 mod paused;
 mod pipeline;
+mod proposal;
 mod pushed_keys;
 mod replicating;
 mod reservation;

@@ -1,8 +1,7 @@
 //! Runs the commands that have arrived, in order: each is admitted, classified and dispatched.
 //!
-//! Writes, the short reads between them, and the reads of one level after them form a [`Group`]. Other commands run
-//! alone. A group starts when the one before it is answered, so a read sees the writes before it, and replies are in
-//! the order of the requests.
+//! Commands join a [`Group`], which needs at most one commit. Only a command that depends on the answers before it, such
+//! as `WATCH`, makes the group run first. A connection runs one group at a time, so nothing is reordered by a retry.
 //!
 //! Rare branches are boxed, because this future lives as long as the connection and is as large as its largest branch.
 
@@ -11,9 +10,9 @@ use adapter::{Reply, Stop};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::classify::{Action, Kind, classify};
-use super::closed::Closed;
-use super::commands::group::Group;
-use super::commands::pubsub::{changes_subscriptions, publishes};
+use super::closed::{Closed, Interrupt};
+use super::commands::group::{Call, Group};
+use super::commands::pubsub::changes_subscriptions;
 use super::{Connection, admission, paused, routing};
 use crate::local_commands;
 use crate::resp::Requests;
@@ -22,10 +21,6 @@ use crate::resp::lookup::Found;
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs all commands of a pipeline.
     pub(super) async fn run_pipeline(&mut self, requests: &Requests) -> Result<(), Closed> {
-        let mut args: Vec<&[u8]> = Vec::with_capacity(8);
-        let mut group = Group::new(requests);
-        self.store.forget_write();
-        self.fed.begin_pipeline();
         if self.caller.session.reads_replicas {
             self.caller
                 .session
@@ -35,16 +30,41 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             true => Box::pin(self.caller.learn_users(requests)).await,
             false => None,
         };
-        for index in 0..requests.len() {
+        let mut first = 0;
+        while let Err(interrupt) = self.run_from(first, requests, stale_users.as_ref()).await {
+            match interrupt {
+                Interrupt::Closed(closed) => return Err(closed),
+                Interrupt::Resume(_) if self.caller.session.closing => break,
+                Interrupt::Resume(next) => first = next,
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the commands from the request with the index `first`.
+    async fn run_from(
+        &mut self,
+        first: usize,
+        requests: &Requests,
+        stale_users: Option<&Stop>,
+    ) -> Result<(), Interrupt> {
+        let mut args: Vec<&[u8]> = Vec::with_capacity(8);
+        let mut group = Group::new(requests);
+        self.store.forget_write();
+        self.fed.begin_pipeline();
+        for index in first..requests.len() {
             args.clear();
             args.extend(requests.args(index));
-            let Some(admitted) = self.admit(&mut group, &args, stale_users.as_ref()).await? else {
+            let Some(admitted) = self.admit(&mut group, &args, stale_users).await? else {
                 self.caller.session.next_command(&args);
                 continue;
             };
             let show_later = admitted.as_ref().ok().and_then(|found| self.caller.announce(found.spec, &args));
             let action = classify(&self.caller.session, admitted, index, &args);
             self.dispatch(&mut group, action, index, &args).await?;
+            if self.caller.session.skip || group.is_full() {
+                self.run_group(&mut group).await?;
+            }
             if let Some(spec) = show_later {
                 self.caller.show_to_monitors(spec, &args);
             }
@@ -54,7 +74,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
         }
         self.fed.end_pipeline();
-        self.answer_published().await?;
         if !group.is_empty() {
             self.store.await_subscriptions(&self.caller).await;
         }
@@ -67,7 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         group: &mut Group<'_>,
         args: &[&[u8]],
         stale_users: Option<&Stop>,
-    ) -> Result<Option<Outcome<Found>>, Closed> {
+    ) -> Result<Option<Outcome<Found>>, Interrupt> {
         if admission::must_wait_for_room(&self.caller, args) {
             self.run_group(group).await?;
             Box::pin(self.caller.shared.eviction.wait_for_room()).await;
@@ -75,22 +94,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.caller.refresh_user().await?;
         let found = match admission::check(&self.caller, args, stale_users) {
             Ok(found) => found,
-            Err(stop) => return self.answer_published().await.map(|()| Some(Err(stop))),
+            Err(stop) => return Ok(Some(Err(stop))),
         };
-        if self.publisher.has_pending() && !publishes(found.spec) {
-            self.answer_published().await?;
-        }
         if self.store.joining.is_some() && !changes_subscriptions(found.spec) {
             self.store.await_joining().await;
         }
         if self.socket.seat.is_reserved() && !local_commands::is_administrative(&found) {
             self.run_group(group).await?;
-            return Err(Closed::TooMany);
+            return Err(Closed::TooMany.into());
         }
         if let Some(moved) = routing::redirect(&self.caller, found.spec, args) {
             self.run_group(group).await?;
             self.counts.set_last(Some(found));
-            return self.refuse(&moved).await.map(|()| None);
+            self.refuse(group, moved).await?;
+            return Ok(None);
         }
         if paused::may_wait(&self.caller, &found) {
             self.run_group(group).await?;
@@ -117,21 +134,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         action: Action,
         index: usize,
         args: &[&[u8]],
-    ) -> Result<(), Closed> {
-        if action.ends_group() {
-            self.run_group(group).await?;
-        }
-        match action {
-            Action::Write(found) => self.add_write(group, found, index, args).await,
-            Action::Read(call, consistency) => self.add_read(group, call, consistency).await,
-            Action::Alone(Kind::Queued, found) => Box::pin(self.queue(found, args)).await,
-            Action::Alone(Kind::Blocking, found) => Box::pin(self.run_blocking(found, args)).await,
-            Action::Alone(Kind::PubSub, found) => Box::pin(self.run_pubsub(found, args)).await,
-            Action::Alone(Kind::Watch, found) => Box::pin(self.watch(found, args)).await,
-            Action::Alone(Kind::Front, found) => Box::pin(self.run_front(found, args)).await,
-            Action::Reject(stop) => self.refuse_call(args, stop).await,
-            Action::Fail(stop) => self.put(&Reply::from(stop)).await,
-            Action::Disconnect => Err(Closed::Http),
+    ) -> Result<(), Interrupt> {
+        let (kind, found) = match action {
+            Action::Run(kind, found) => (kind, found),
+            Action::Read(call) => {
+                self.add_read(group, call);
+                return Ok(());
+            }
+            Action::Reject(stop) => {
+                let reply = self.reject(args, stop).await;
+                return Ok(self.add_reply(group, reply).await?);
+            }
+            Action::Fail(stop) => return Ok(self.add_reply(group, Reply::from(stop)).await?),
+            Action::Disconnect => return Err(Closed::Http.into()),
+        };
+        let call = Call { found, request: index };
+        match kind {
+            Kind::Write => self.add_write(group, call, args, None).await,
+            Kind::Publish => Box::pin(self.add_publish(group, call)).await,
+            Kind::Queued => Box::pin(self.queue(group, call, args)).await,
+            Kind::Blocking => Box::pin(self.add_blocking(group, call, args)).await,
+            Kind::Front => Box::pin(self.add_front(group, call, args)).await,
+            Kind::PubSub => {
+                self.run_group(group).await?;
+                Ok(Box::pin(self.run_pubsub(found, args)).await?)
+            }
+            Kind::Watch => {
+                self.run_group(group).await?;
+                Ok(Box::pin(self.watch(found, args)).await?)
+            }
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Blocked clients are served before the next command of the client that pushed, as in Redis.
 //!
 //! A connection remembers the keys to which it may have added elements. Before a different command uses one of them, it
-//! asks the leader whether a client is blocked there, and if so waits for the handover. Repeats of one command do not
-//! wait, so a pipeline of pushes stays one log entry.
+//! asks the leader whether a client is blocked there, and if so waits for the handover. A follower puts that question
+//! into its proposal, where it costs no round trip. Repeats of one command do not wait, so a pipeline of pushes stays one
+//! log entry.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,10 +11,11 @@ use std::time::{Duration, Instant};
 use adapter::Spec;
 use adapter::bytes_hash::BytesHash;
 use adapter::command::{Flags, Group as Commands, Handler};
+use raft::proxies::LeaderPlace;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
-use super::closed::Closed;
+use super::closed::Interrupt;
 use super::commands::group::Group;
 use crate::blocked::{BlockedKeys, KeyHash, key_hash};
 use crate::session::Session;
@@ -101,18 +103,34 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         &mut self,
         group: &mut Group<'_>,
         keys: Vec<KeyHash>,
-    ) -> Result<(), Closed> {
-        let mut awaited = match self.fed.awaited.take() {
+    ) -> Result<(), Interrupt> {
+        let shared = &self.caller.shared;
+        let is_follower = matches!(shared.handle.proxies().leader().borrow().place, LeaderPlace::Member(_));
+        if is_follower && self.fed.awaited.is_none() && shared.chains_scopes() {
+            shared.blocked.registered().await;
+            self.add_handover(group, keys);
+        } else if self.has_waiters(&keys).await {
+            self.run_group(group).await?;
+            self.await_handover(keys).await;
+        }
+        Ok(())
+    }
+
+    /// Whether clients are blocked on one of these keys.
+    pub(super) async fn has_waiters(&mut self, keys: &[KeyHash]) -> bool {
+        let awaited = match self.fed.awaited.take() {
             Some(awaited) => awaited,
             None => self.caller.shared.blocked.after_handover(Vec::new(), 0).await,
         };
-        if keys.iter().any(|key| awaited.contains(*key)) {
-            self.run_group(group).await?;
-            awaited = self.caller.shared.blocked.after_handover(keys, self.caller.session.written).await;
-            // A read must see the pops, which come after this pipeline's last write.
-            self.store.forget_write();
-        }
-        self.fed.awaited = Some(awaited);
-        Ok(())
+        let awaited = self.fed.awaited.insert(awaited);
+        keys.iter().any(|key| awaited.contains(*key))
+    }
+
+    /// Waits until the clients that are blocked on these keys have what this connection has pushed.
+    pub(super) async fn await_handover(&mut self, keys: Vec<KeyHash>) {
+        let (blocked, written) = (&self.caller.shared.blocked, self.caller.session.written);
+        self.fed.awaited = Some(blocked.after_handover(keys, written).await);
+        // A read must see the pops, which come after this pipeline's last write.
+        self.store.forget_write();
     }
 }

@@ -31,10 +31,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Reserves memory for the replies of a write until the next one is added, and returns their limit. Waits only if
     /// a limit is `needed`.
-    pub(super) async fn reserve_replies(&mut self, needed: Option<u64>) -> Result<Option<u64>, Reply> {
+    pub(super) async fn reserve_replies(
+        &mut self,
+        needed: Option<u64>,
+        may_be_large: bool,
+    ) -> Result<Option<u64>, Reply> {
         self.socket.reservation = None;
         let Some(bytes) = needed.map(reserved_for) else {
-            let guess = self.caller.account.guess_replies();
+            let guess = self.caller.account.guess_replies(may_be_large);
             self.socket.reservation = guess.reservation;
             return Ok(guess.limit);
         };

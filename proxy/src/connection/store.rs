@@ -19,6 +19,8 @@ use crate::resp::errors::RespError;
 pub(crate) struct Store {
     /// The index of this pipeline's last committed write.
     committed: Option<u64>,
+    /// The level of this pipeline's last barrier that the leader has confirmed.
+    confirmed: Option<Consistency>,
     /// The task that puts the client's new subscriptions into effect.
     pub(super) joining: Option<JoinHandle<()>>,
     /// The client has changed its subscriptions, and the log may not count them yet.
@@ -36,7 +38,12 @@ impl Store {
 
     /// Makes the next linearizable read wait for a full barrier.
     pub(super) fn forget_write(&mut self) {
-        self.committed = None;
+        (self.committed, self.confirmed) = (None, None);
+    }
+
+    /// Keeps later reads from relying on the barrier of an earlier one.
+    pub(super) fn forget_barrier(&mut self) {
+        self.confirmed = None;
     }
 
     /// Waits until this client's subscriptions are in effect on this node.
@@ -61,15 +68,24 @@ impl Store {
     /// After a write of the same pipeline, a linearizable read needs no quorum round, only that this node has applied
     /// that write. The read had arrived before anything of the pipeline was proposed. So every write that was
     /// acknowledged or observed before the read began precedes that write in the log, and the commit proves that the
-    /// leader was current. Later entries in the storage are committed too, so the read may see them.
-    pub(super) async fn barrier(&self, caller: &Caller, consistency: Consistency) -> Result<(), ReadError> {
+    /// leader was current. Later entries in the storage are committed too, so the read may see them. For the same
+    /// reason, one barrier serves all reads of a pipeline.
+    pub(super) async fn barrier(
+        &mut self,
+        caller: &Caller,
+        consistency: Consistency,
+    ) -> Result<(), ReadError> {
         let handle = &caller.shared.handle;
-        match self.committed {
-            Some(index) if consistency.is_linearizable() => {
-                handle.read_barrier(Consistency::Session, index).await
-            }
-            _ => handle.read_barrier(consistency, caller.session.seen).await,
+        if !consistency.is_linearizable() {
+            return handle.read_barrier(consistency, caller.session.seen).await;
         }
+        let is_confirmed = [Some(consistency), Some(Consistency::Linearizable)].contains(&self.confirmed);
+        if let Some(index) = self.committed.or(is_confirmed.then_some(0)) {
+            return handle.read_barrier(Consistency::Session, index).await;
+        }
+        handle.read_barrier(consistency, caller.session.seen).await?;
+        self.confirmed = Some(consistency);
+        Ok(())
     }
 }
 

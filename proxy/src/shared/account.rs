@@ -19,6 +19,8 @@ use crate::clients::{Client, LARGE};
 pub(crate) const ALLOWANCE: usize = 2 * LARGE;
 /// The highest reply limit that is reserved on a guess. Sending more takes longer than a second attempt.
 const MAX_GUESS: u64 = 16 << 20;
+/// The idle memory is divided by this to give a reply limit, so that much of it remains for other clients.
+const IDLE_PARTS: u64 = 16;
 /// After a large reply, this many of the client's writes try the same limit first.
 const GUESSED_WRITES: u64 = 256;
 
@@ -49,6 +51,11 @@ impl Pool for Account {
 }
 
 impl Shared {
+    /// Whether a proposal may hold several scopes and any read, because their replies share a limit.
+    pub(crate) fn chains_scopes(&self) -> bool {
+        self.cluster_version() >= WITH_RESERVED_REPLIES
+    }
+
     /// `limits.max_client_memory` in bytes.
     pub(crate) fn client_memory_bound(&self) -> usize {
         self.clients.memory.bytes(self.config.load().limits.max_client_memory)
@@ -99,14 +106,23 @@ impl Account {
         (self.shared.cluster_version() >= WITH_RESERVED_REPLIES).then_some(Scope::MIN_REPLY_LIMIT)
     }
 
-    /// The memory for the first attempt of a write, which does not wait.
-    pub(crate) fn guess_replies(self: &Arc<Self>) -> ReplyMemory {
-        let limit = self.guess.load(Relaxed);
+    /// The memory for the first attempt of a write, which does not wait. If its replies `may_be_large`, it takes some of
+    /// the memory that is idle, which usually saves a second attempt.
+    pub(crate) fn guess_replies(self: &Arc<Self>, may_be_large: bool) -> ReplyMemory {
         let is_recent = self.guesses_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
-        match is_recent.then(|| self.try_reserve(reserved_for(limit))).flatten() {
-            Some(reservation) => ReplyMemory { limit: Some(limit), reservation: Some(reservation) },
+        let recent = is_recent.then(|| self.guess.load(Relaxed));
+        let limit = recent.max(may_be_large.then(|| self.idle_reply_limit()).flatten());
+        match limit.and_then(|limit| self.try_reserve(reserved_for(limit))) {
+            Some(reservation) => ReplyMemory { limit, reservation: Some(reservation) },
             None => ReplyMemory { limit: self.free_reply_limit(), reservation: None },
         }
+    }
+
+    /// The reply limit that a part of the idle memory covers, if it is above the free one.
+    fn idle_reply_limit(&self) -> Option<u64> {
+        let idle = self.shared.clients.replies.idle(self.shared.client_memory_bound()) as u64;
+        let limit = MAX_GUESS.min(1 << (idle / IDLE_PARTS).checked_ilog2()?);
+        (limit > self.free_reply_limit()?).then_some(limit)
     }
 
     /// The limit for the next attempt of the deferred `commands`, if the replies have exceeded the `last` one.
@@ -139,6 +155,17 @@ mod tests {
     use crate::connection::fixture::Fixture;
 
     #[tokio::test]
+    async fn first_attempts_share_at_most_an_eighth_of_the_client_memory() {
+        let node = Fixture::start().await;
+        let account = Account::new(Arc::clone(&node.shared), Arc::clone(&node.client));
+        let attempts: Vec<_> = (0..10_000).map(|_| account.guess_replies(true)).collect();
+        let reserved = attempts.iter().flat_map(|it| &it.reservation).map(Reservation::bytes).sum::<usize>();
+        assert!((1..=node.shared.client_memory_bound() / 8).contains(&reserved), "{reserved}");
+        assert!(attempts[0].limit > Some(Scope::MIN_REPLY_LIMIT));
+        assert_eq!(attempts[9_999].limit, Some(Scope::MIN_REPLY_LIMIT));
+    }
+
+    #[tokio::test]
     async fn a_raised_limit_is_tried_again_for_a_while_unless_it_is_high() {
         let node = Fixture::start().await;
         for (answered, bytes, commands, limit, guessed) in [
@@ -154,8 +181,8 @@ mod tests {
                 account.next_reply_limit(deferral, commands, Some(Scope::MIN_REPLY_LIMIT)),
                 Some(limit)
             );
-            assert!((0..guessed).all(|_| account.guess_replies().limit == Some(limit)));
-            let usual = account.guess_replies();
+            assert!((0..guessed).all(|_| account.guess_replies(false).limit == Some(limit)));
+            let usual = account.guess_replies(false);
             assert!(usual.limit == Some(Scope::MIN_REPLY_LIMIT) && usual.reservation.is_none());
         }
     }

@@ -135,7 +135,8 @@ async fn reads_of_one_level_share_a_barrier_and_those_of_another_have_their_own(
         )
         .await;
     use Consistency::{Eventual, Linearizable, Session};
-    assert_eq!(levels(&server), [Linearizable, Eventual, Session, BOUNDED, Linearizable]);
+    // The last reads rely on the quorum round of the first.
+    assert_eq!(levels(&server), [Linearizable, Eventual, Session, BOUNDED, Session]);
     // `RAFT.READ` does not change the connection's level.
     client.ask("RAFT.CONSISTENCY\r\n", "$12\r\nlinearizable\r\n").await;
 }
@@ -178,8 +179,8 @@ async fn a_token_is_the_position_that_a_connection_has_written_or_read() {
     writer.ask("RAFT.TOKEN\r\n", ":0\r\n").await;
     writer
         .ask(
-            "SET a 1\r\nSET b 2\r\nPING\r\nSET c 3\r\nRAFT.TOKEN\r\n",
-            "+OK\r\n+OK\r\n+PONG\r\n+OK\r\n:2\r\n",
+            "SET a 1\r\nSET b 2\r\nRAFT.TOKEN\r\nSET c 3\r\nRAFT.TOKEN\r\n",
+            "+OK\r\n+OK\r\n:1\r\n+OK\r\n:2\r\n",
         )
         .await;
     // A read advances the token to the applied index.

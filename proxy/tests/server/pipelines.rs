@@ -37,89 +37,75 @@ async fn alternating_set_and_get_are_one_proposal_and_the_last_read_waits_for_it
 }
 
 #[tokio::test]
-async fn only_reads_before_the_first_write_need_a_barrier_of_their_level() {
+async fn only_reads_that_no_write_follows_need_a_barrier() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let asked = "GET a\r\nGET b\r\nSET a 1\r\nKEYS *\r\nPING\r\nGET a\r\nRAFT.READ lease GET a\r\nSET a 2\r\nGET a\r\n";
     let replies = "$-1\r\n$-1\r\n+OK\r\n*1\r\n$1\r\na\r\n+PONG\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n$1\r\n2\r\n";
     client.ask(asked, replies).await;
-    let behind_first = (Session, 1);
-    assert_eq!(
-        costs(&server),
-        (2, vec![(Linearizable, 0), behind_first, behind_first, behind_first, (Session, 2)])
-    );
+    assert_eq!(costs(&server), (1, vec![(Session, 1)]));
     // A commit from an earlier pipeline cannot replace the read barrier.
     client.ask("GET a\r\n", bulk("2")).await;
-    assert_eq!(costs(&server), (0, vec![(Linearizable, 2)]));
+    assert_eq!(costs(&server), (0, vec![(Linearizable, 1)]));
     client
         .ask(
             "MULTI\r\nSET a 3\r\nEXEC\r\nGET a\r\nMULTI\r\nGET a\r\nEXEC\r\n",
             "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n3\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\n3\r\n",
         )
         .await;
-    assert_eq!(costs(&server), (1, vec![(Session, 3), (Session, 3)]));
+    assert_eq!(costs(&server), (1, vec![(Session, 2), (Session, 2)]));
 }
 
 #[tokio::test]
-async fn reads_of_other_levels_stay_out_of_the_log() {
+async fn reads_of_other_levels_stay_out_of_the_log_before_the_first_write() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     for (level, barrier) in [("session", Session), ("eventual", Eventual)] {
         client.ask(format!("RAFT.CONSISTENCY {level}\r\n"), "+OK\r\n").await;
         let pairs = "SET k 1\r\nGET k\r\nSET k 2\r\nGET k\r\n".repeat(2);
-        client.ask(pairs, "+OK\r\n$1\r\n1\r\n+OK\r\n$1\r\n2\r\n".repeat(2)).await;
+        let replies = "+OK\r\n$1\r\n1\r\n+OK\r\n$1\r\n2\r\n".repeat(2);
+        client.ask(format!("GET none\r\n{pairs}"), format!("$-1\r\n{replies}")).await;
         let (proposals, barriers) = costs(&server);
-        assert_eq!(proposals, 4);
-        assert!(barriers.iter().all(|(level, _)| *level == barrier), "{barriers:?}");
+        assert_eq!((proposals, Vec::from_iter(barriers.iter().map(|it| it.0))), (1, vec![barrier; 2]));
     }
 }
 
 #[tokio::test]
-async fn large_slow_or_numerous_reads_are_not_inlined_and_give_the_same_replies() {
+async fn only_a_command_that_needs_earlier_answers_ends_a_proposal() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
-    let large = "x".repeat(20_000);
-    client.ask(format!("SET large {large}\r\nHSET hash large {large} small s\r\n"), "+OK\r\n:2\r\n").await;
+    let large = "x".repeat(100_000);
+    client.ask(format!("*3\r\n{}{}{}", bulk("SET"), bulk("large"), bulk(&large)), "+OK\r\n").await;
     costs(&server);
-    let (large, small) = (bulk(&large), bulk("s"));
-    for (read, reply, proposals) in [
-        ("GET large", &*large, 2),
-        ("MGET none large", &*format!("*2\r\n$-1\r\n{large}"), 2),
-        ("HGET hash large", &*large, 2),
-        ("HGET hash small", &*small, 1),
-        ("HMGET hash small none", &*format!("*2\r\n{small}$-1\r\n"), 1),
-        ("STRLEN large", ":20000\r\n", 1),
-        ("EXISTS large hash none", ":2\r\n", 1),
-        ("LRANGE list 0 -1", "*0\r\n", 2),
-        ("GETRANGE large 0 0", "$1\r\nx\r\n", 2),
-        ("TYPE hash", "+hash\r\n", 1),
+    for (middle, replies, proposals) in [
+        ("GET large", &*bulk(&large), 1),
+        ("KEYS l*", "*1\r\n$5\r\nlarge\r\n", 1),
+        ("CLIENT SETNAME n\r\nCLIENT GETNAME", "+OK\r\n$1\r\nn\r\n", 1),
+        ("RPUSH q e\r\nBLMOVE q r LEFT LEFT 0", ":1\r\n$1\r\ne\r\n", 1),
+        ("BLPOP q 0.001\r\nSELECT 1\r\nINCR n\r\nSELECT 0", "*-1\r\n+OK\r\n:1\r\n+OK\r\n", 2),
+        ("WATCH a\r\nMULTI\r\nDEL b\r\nEXEC", "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:0\r\n", 2),
+        ("MULTI\r\nSELECT 0\r\nDEL b\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n", 2),
+        ("RAFT.REVISION none", "*1\r\n:0\r\n", 2),
     ] {
-        client
-            .ask(
-                format!("SET a 1\r\n{read}\r\nGET a\r\nSET a 2\r\n"),
-                "+OK\r\n".to_owned() + reply + "$1\r\n1\r\n+OK\r\n",
-            )
-            .await;
-        assert_eq!(costs(&server).0, proposals, "{read}");
-    }
-    // A value that becomes large only through the preceding write.
-    let grown = bulk(&"\0".repeat(20_001));
-    client
-        .ask(
-            "SETBIT new 160000 0\r\nSTRLEN new\r\nGET new\r\nSET a 1\r\n",
-            format!(":0\r\n:20001\r\n{grown}+OK\r\n"),
-        )
-        .await;
-    assert_eq!(costs(&server).0, 2);
-    for (reads, proposals) in [(64, 1), (65, 2)] {
-        let asked = format!("SET a 1\r\n{}SET a 2\r\n", "GET a\r\n".repeat(reads));
-        client.ask(asked, "+OK\r\n".to_owned() + &bulk("1").repeat(reads) + "+OK\r\n").await;
-        assert_eq!(costs(&server).0, proposals, "{reads} reads");
+        let asked = format!("SET a 1\r\n{middle}\r\nGET a\r\nSET a 2\r\n");
+        client.ask(asked, format!("+OK\r\n{replies}$1\r\n1\r\n+OK\r\n")).await;
+        assert_eq!(costs(&server).0, proposals, "{middle}");
     }
 }
 
 #[tokio::test]
-async fn errors_of_inlined_reads_keep_their_position() {
+async fn a_failed_proposal_answers_each_of_its_commands_once() {
+    let server = TestServer::start().await;
+    *server.service.fails.lock().unwrap() = Some(ProposeError::Unknown);
+    let unknown = "-TIMEOUT not committed yet\r\n";
+    let asked = "SET a 1\r\nMULTI\r\nDEL a\r\nDEL b\r\nEXEC\r\nPING\r\nBLPOP q 0\r\nECHO e\r\n";
+    let replies = format!("{unknown}+OK\r\n+QUEUED\r\n+QUEUED\r\n{unknown}+PONG\r\n{unknown}{}", bulk("e"));
+    server.client().await.ask(asked, replies).await;
+    assert_eq!(costs(&server).0, 1);
+}
+
+#[tokio::test]
+async fn errors_of_logged_reads_keep_their_position() {
     let server = TestServer::start().await;
     let wrong_type = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
     let asked = "RPUSH l 1\r\nGET l\r\nHGET l f\r\nMGET l\r\nSET a 1\r\nGET l\r\nINCR l\r\nGET a\r\nSET a 2\r\nGET\r\nGET a\r\nSET b 1\r\n";
@@ -128,12 +114,11 @@ async fn errors_of_inlined_reads_keep_their_position() {
          -ERR wrong number of arguments for 'get' command\r\n$1\r\n2\r\n+OK\r\n"
     );
     server.client().await.ask(asked, replies).await;
-    // The malformed command ends the log entry.
-    assert_eq!(costs(&server).0, 2);
+    assert_eq!(costs(&server).0, 1);
 }
 
 #[tokio::test]
-async fn an_inlined_read_fails_with_the_writes_around_it() {
+async fn a_logged_read_fails_with_the_writes_around_it() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     *server.service.fails.lock().unwrap() = Some(ProposeError::Unknown);

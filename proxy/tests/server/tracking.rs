@@ -37,8 +37,11 @@ async fn an_invalidation_follows_the_reply_with_the_old_value() {
     let server = TestServer::start().await;
     let mut client = tracking(&server).await;
     written_elsewhere(&server, "old").await;
-    overtaken(&server, &mut client, "GET k\r\nSET x 1\r\nPING\r\n").await;
-    client.expect(format!("$3\r\nold\r\n+OK\r\n{TOLD}+PONG\r\n")).await;
+    overtaken(&server, &mut client, "GET k\r\nCLIENT REPLY ON\r\nSET x 1\r\nCLIENT REPLY ON\r\n").await;
+    client.expect(format!("$3\r\nold\r\n+OK\r\n+OK\r\n{TOLD}+OK\r\n")).await;
+    // A command between the logged replies delivers no invalidation.
+    let replies = format!("+OK\r\n+PONG\r\n$3\r\nnew\r\n+OK\r\n{TOLD}");
+    client.ask("SET x 1\r\nPING\r\nGET k\r\nSET k own\r\n", replies).await;
     // The client has not read the key again, so it gets no second invalidation.
     written_elsewhere(&server, "newer").await;
     client.ask("PING\r\n", "+PONG\r\n").await;
@@ -48,6 +51,7 @@ async fn an_invalidation_follows_the_reply_with_the_old_value() {
 async fn only_a_change_after_a_logged_read_invalidates_it() {
     for (request, reply) in [
         ("SET x 1\r\nGET k\r\nSET y 1\r\n", "+OK\r\n$3\r\nnew\r\n+OK\r\n"),
+        ("GET k\r\nSET y 1\r\n", "$3\r\nnew\r\n+OK\r\n"),
         ("MULTI\r\nGET k\r\nSET y 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$3\r\nnew\r\n+OK\r\n"),
         ("EVAL \"return redis.call('GET', KEYS[1])\" 1 k\r\n", "$3\r\nnew\r\n"),
     ] {

@@ -4,6 +4,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use adapter::CommandBuffer;
 use bytes::Bytes;
 use tokio::sync::watch;
 
@@ -46,6 +47,9 @@ pub enum Unanswered {
 pub trait ProxyHandler: Send + Sync + 'static {
     /// Returns the response to a request from the member `from`.
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes>;
+
+    /// Receives commands that a follower has forwarded, before they are proposed. It may change their arguments.
+    fn review(&self, commands: &mut CommandBuffer);
 }
 
 /// This node's proxy request handler, and its view of the leader, the quorum and the replicas.

@@ -236,7 +236,10 @@ impl Server {
                 node.fetch(wanted, arrived).await.map_err(unavailable)
             }
             path::PROPOSE => {
-                let groups = wire::decode_groups(&read_body(body, self.max_body_bytes).await?)?;
+                let mut groups = wire::decode_groups(&read_body(body, self.max_body_bytes).await?)?;
+                if let Some(respondent) = node.replica().proxies.respondent() {
+                    groups.iter_mut().for_each(|(_, commands, _)| respondent.review(commands));
+                }
                 Ok(wire::encode(&node.propose(sender, groups).await).into())
             }
             path::REPLICATED => {

@@ -18,6 +18,7 @@ mod notifications;
 mod once;
 mod one_server;
 mod parameters;
+mod pipeline_commits;
 mod public_surface;
 mod pubsub;
 mod scripts;

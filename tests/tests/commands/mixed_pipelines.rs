@@ -94,11 +94,9 @@ fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
     engine::on_each(|engine| {
         let cluster = Cluster::prepare(&[engine; 3], &[]).with_http().formed();
         let leader = cluster.leader();
-        // With Kiwi, reads are not inlined, so each pair needs an entry. It still needs no ReadIndex round.
-        let in_log = if engine.is_kiwi() { PAIRS } else { 1 };
         for index in [leader, (leader + 1) % 3] {
             let mut client = cluster.client(index);
-            for (level, entries) in [("linearizable", in_log), ("lease", in_log), ("session", PAIRS)] {
+            for level in ["linearizable", "lease", "session"] {
                 assert_eq!(client.ask(&format!("RAFT.CONSISTENCY {level}")), "+OK");
                 // Let the previous pipeline finish.
                 assert!(!client.ask("GET k").starts_with('-'));
@@ -111,7 +109,18 @@ fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
                     (after.0 - before.0, after.1 - before.1)
                 });
                 let least = least.min().unwrap();
-                assert_eq!(least, (entries, 0), "{level}, node {} (leader {})", index + 1, leader + 1);
+                assert_eq!(least, (1, 0), "{level}, node {} (leader {})", index + 1, leader + 1);
+            }
+            // Reads before the first write join its entry, and those of a pipeline without writes share one round.
+            assert_eq!(client.ask("RAFT.CONSISTENCY linearizable"), "+OK");
+            for (round, cost) in [("GET k;SET k 1", (1, 0)), ("GET k;SELECT 0;MULTI;GET k;EXEC", (0, 1))] {
+                let least = (0..TRIES).map(|_| {
+                    let before = spent(&cluster, leader);
+                    client.pipeline(&Vec::from_iter(round.split(';')).repeat(8));
+                    let after = spent(&cluster, leader);
+                    (after.0 - before.0, after.1 - before.1)
+                });
+                assert_eq!(least.min(), Some(cost), "{round}, node {}", index + 1);
             }
         }
     });

@@ -197,7 +197,7 @@ fn clients_that_do_not_read_are_disconnected_only_when_others_wait() {
     other.call_ok(&[b"SET", b"k", &vec![b'v'; VALUE]]);
     let used = || node.info("mem_clients_normal").parse::<usize>().unwrap();
     wait_for("the request to be freed", || used() < MIB);
-    let _deaf = [(1, "GET k"), (2, "GET k;BLPOP missing 0")].map(|(count, lines)| {
+    let _deaf = [(1, "GET k"), (2, "RAFT.READ eventual GET k;BLPOP missing 0")].map(|(count, lines)| {
         let mut client = node.client();
         client.stream.write_all(&request(lines)).unwrap();
         wait_for("the reply", || used() >= count * VALUE);

@@ -5,6 +5,7 @@
 //! batch    := commands | piece | last | raise | wrapped
 //! commands := 1 u8 | now_ms u64 | seed u64 | count u32 | (scope? command) * count
 //! scope    := 0 u32 | commands u32 | flags u8 | memory u64 | work u64 | disk u64
+//!             the top bit of `commands` chains the scope to the one before it
 //! command  := head u32 | (length u32 | bytes) * argc
 //! head     := argc, below 2^24, and in its upper 8 bits the database: 0 for a legacy single-database
 //!             command, which uses only database 0; otherwise the database number plus one

@@ -17,6 +17,8 @@ const DEFERRABLE: u8 = 2;
 const KEEPS_PLACE: u8 = 4;
 /// The remaining bits are 0, or the reply limit as a power of two, counted from half of the lowest.
 const REPLY_LIMIT_SHIFT: u32 = 3;
+/// The flags have no bit left, so this one is part of the number of commands.
+const CHAINED: u32 = 1 << 31;
 
 /// The limits of consecutive commands of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,9 @@ pub struct Scope {
     /// command that exceeds it is rolled back, and deferred with the rest of the scope. Needs
     /// [`WITH_RESERVED_REPLIES`](crate::version::WITH_RESERVED_REPLIES).
     pub reply_limit: Option<u64>,
+    /// The scope continues the pipeline of the one before it. It shares that one's reply limit, and is deferred if any
+    /// of that one is. Needs [`WITH_RESERVED_REPLIES`](crate::version::WITH_RESERVED_REPLIES).
+    pub is_chained: bool,
 }
 
 impl Scope {
@@ -39,7 +44,7 @@ impl Scope {
 
     /// A scope of independent commands that are never deferred.
     pub const fn new(limits: Usage) -> Self {
-        Self { limits, is_transaction: false, is_deferrable: false, reply_limit: None }
+        Self { limits, is_transaction: false, is_deferrable: false, reply_limit: None, is_chained: false }
     }
 
     /// The lowest reply limit that can be encoded and admits `bytes`.
@@ -80,7 +85,9 @@ impl Current {
             reply_limit: (flags >> REPLY_LIMIT_SHIFT)
                 .checked_sub(1)
                 .map(|power| Scope::MIN_REPLY_LIMIT << power),
+            is_chained: count & CHAINED != 0,
         };
+        let count = count & !CHAINED;
         (1..=commands_left).contains(&count).then_some(Self { scope: Some(scope), count, read: 1 })
     }
 }
@@ -99,6 +106,11 @@ impl<'a> Commands<'a> {
     /// Whether the last command read is in the same scope as the one before it.
     pub fn continues_scope(&self) -> bool {
         self.current.scope.is_some() && self.current.read > 1
+    }
+
+    /// Whether the last command read is in the same scope as the one before it, or in one that is chained to that.
+    pub fn continues_pipeline(&self) -> bool {
+        self.continues_scope() || self.scope().is_some_and(|scope| scope.is_chained)
     }
 
     /// If the last command read is in a transaction, the number of that transaction's commands before it.
@@ -137,7 +149,7 @@ impl CommandBuffer {
         self.bytes.copy_within(..len, BYTES);
         let mut fields = &mut self.bytes[..BYTES];
         fields.put_slice(&MARKER);
-        fields.put_u32_le(self.count);
+        fields.put_u32_le(self.count + u32::from(scope.is_chained) * CHAINED);
         let power = |limit| 1 + (Scope::reply_limit_for(limit) / Scope::MIN_REPLY_LIMIT).ilog2() as u8;
         fields.put_u8(
             u8::from(scope.is_transaction) * TRANSACTION
@@ -169,8 +181,12 @@ mod tests {
     use super::*;
     use crate::batch::{Assembly, Batch};
 
-    const SCOPE: Scope =
-        Scope { is_transaction: true, reply_limit: Some(1 << 20), ..Scope::new(Usage::new(1, 2, 3)) };
+    const SCOPE: Scope = Scope {
+        is_transaction: true,
+        reply_limit: Some(1 << 20),
+        is_chained: true,
+        ..Scope::new(Usage::new(1, 2, 3))
+    };
 
     /// Two scopes of two commands each, and one command without a scope.
     fn sample() -> CommandBuffer {

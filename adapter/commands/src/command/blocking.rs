@@ -11,7 +11,8 @@ use std::time::Duration;
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
-use adapter_api::keyspace::{Direction, End, KeyspaceMut, Kind, gather};
+use adapter_api::keyspace::{Direction, End, Keyspace, KeyspaceMut, Kind, gather};
+use adapter_api::version::WITH_RESERVED_REPLIES;
 use bytes::Bytes;
 
 use super::arg::parse_f64;
@@ -25,8 +26,21 @@ const ALL_BUT_LAST: Keys = Keys::Range { first: 1, last: -2, step: 1 };
 const COUNTED: Keys = Keys::Counted { count: 2, extra: 0 };
 const WAITS: Flags = Flags::BLOCKING;
 
+/// The internal command `raft.handover [keys]`, which marks where a pipeline uses keys that it has pushed to. The leader
+/// removes the argument if clients are blocked on them. The command then blocks, so that those are served first.
+pub const HANDOVER: &str = "raft.handover";
+
 /// The blocking list and sorted set commands.
 pub(crate) static COMMANDS: &[Spec] = &[
+    Spec::read(HANDOVER, -1, Group::Generic, handover)
+        .keys(Keys::None)
+        .brought_by(WITH_RESERVED_REPLIES)
+        .with(
+            WAITS.or(Flags::INTERNAL),
+            "7.2.0",
+            "O(1)",
+            "Stops a pipeline until blocked clients are served.",
+        ),
     pop_first(Spec::write("blpop", -3, Group::List, blpop)).with(
         WAITS,
         "2.0.0",
@@ -114,6 +128,10 @@ const fn pop_first(spec: Spec) -> Spec {
         .syntax("key... timeout")
         .key("RW access delete")
         .history(&[("6.0.0", "`timeout` is interpreted as a double instead of an integer.")])
+}
+
+fn handover(_: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
+    Ok(if call.args.len() > 1 { Reply::OK } else { Reply::Null })
 }
 
 /// Whether the command blocks when no data is available.

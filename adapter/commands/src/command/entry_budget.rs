@@ -2,7 +2,8 @@
 //!
 //! Commands never share a limit with those of other clients. Instead, once an entry has used much, its remaining costly
 //! commands are *deferred*: every node skips them, and the client's node proposes them again. So is a command
-//! whose reply exceeds the memory that this node has reserved, after it has been rolled back.
+//! whose reply exceeds the memory that this node has reserved, after it has been rolled back. Whatever follows a
+//! deferred command in its pipeline is deferred too, and so is what follows a blocking command that has found nothing.
 
 use adapter_api::batch::Commands;
 use adapter_api::error::Outcome;
@@ -11,12 +12,12 @@ use adapter_api::usage::Usage;
 use adapter_api::{Reply, version};
 
 use super::meter::{Budget, Metering, ReplyBudget, disk};
-use super::{Handler, ReadBudget, Spec, attribution, legacy, resolve, scripting};
+use super::{Handler, ReadBudget, Spec, attribution, blocking, legacy, resolve, scripting};
 
 /// The reply to a deferred command. No command or script can return it.
 pub const DEFERRED: Reply = Reply::Push(Vec::new());
 
-/// The first deferred command among the replies of a scope. All later ones are deferred too.
+/// The first deferred command among the replies of a pipeline. All later ones are deferred too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deferral {
     /// The number of commands before it, which have run.
@@ -44,12 +45,16 @@ pub fn may_have_large_reply(mut commands: Commands<'_>) -> bool {
     let mut args = Vec::new();
     while let Ok(true) = commands.next_into(&mut args) {
         let args = attribution::called(&args);
-        if resolve(args).is_ok_and(|spec| Metering::of_common(spec, args, version::CURRENT) == Metering::Full)
-        {
+        if resolve(args).is_ok_and(|spec| may_reply_at_length(spec, args)) {
             return true;
         }
     }
     false
+}
+
+/// Like [`may_have_large_reply`], for one command.
+pub fn may_reply_at_length(spec: &Spec, args: &[&[u8]]) -> bool {
+    Metering::of_common(spec, args, version::CURRENT) == Metering::Full
 }
 
 /// An entry that has used more is full. Changing this needs a new cluster version.
@@ -78,7 +83,7 @@ pub(super) struct EntryBudget {
     /// The budget of the last command or transaction that had one, once its usage has been added.
     ended: Option<Budget>,
     used: Usage,
-    /// The replies of the scope's commands before the running one.
+    /// The replies of the pipeline's commands before the running one.
     replies: ReplyBudget,
     /// The [total](disk::total) before the entry.
     large_writes: u64,
@@ -109,8 +114,10 @@ impl EntryBudget {
         let is_transaction = scope.is_some_and(|scope| scope.is_transaction);
         if !commands.continues_scope() {
             self.end_unit();
-            (self.optional, self.required, self.is_deferring) =
-                (ReadBudget::default(), ReadBudget::default(), false);
+            (self.optional, self.required) = Default::default();
+        }
+        if !commands.continues_pipeline() {
+            self.is_deferring = false;
             self.replies = ReplyBudget::new(scope.and_then(|scope| scope.reply_limit));
         }
         if !(is_transaction && commands.continues_scope()) {
@@ -124,15 +131,29 @@ impl EntryBudget {
                 self.begin_unit(limits, is_transaction);
             }
         }
+        // A read whose reply can defer later commands, or roll back a transaction, must run on every node.
+        let is_counted = is_transaction || self.is_pipelined(commands);
         if self.is_deferring {
             Turn::Deferred
-        } else if read.is_some_and(|spec| !is_transaction || scripting::is_reading_run(spec.name)) {
-            // The reads between pipelined writes are small. Those of a transaction must count towards the entry.
+        } else if read.is_some_and(|spec| !is_counted || scripting::is_reading_run(spec.name)) {
             self.optional.metered.get_or_insert_with(|| Budget::new(limits));
             Turn::Optional(&mut self.optional)
         } else {
             Turn::Required(&mut self.required)
         }
+    }
+
+    /// Whether the command that was just read is one of a pipeline, outside its transactions.
+    fn is_pipelined(&self, commands: &Commands<'_>) -> bool {
+        self.version >= version::WITH_RESERVED_REPLIES
+            && commands.scope().is_some_and(|scope| scope.is_deferrable && !scope.is_transaction)
+    }
+
+    /// Notes that the last command has returned null. If its client now blocks, the rest of the pipeline is deferred.
+    pub(super) fn note_null(&mut self, commands: &Commands<'_>, args: &[&[u8]]) {
+        let args = attribution::called(args);
+        self.is_deferring |=
+            self.is_pipelined(commands) && resolve(args).is_ok_and(|spec| blocking::waits(spec, args));
     }
 
     /// The reply that replaces that of the last command, or those of its transaction, because a limit is exceeded. It is

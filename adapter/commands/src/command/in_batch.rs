@@ -1,8 +1,8 @@
 //! Executes the commands of a batch in order.
 //!
 //! Every node applies a batch, but only one replies to the clients. On the others the batch [is
-//! silent](Batch::is_silent), and reads outside transactions are skipped. They change nothing, so all nodes end with
-//! the same data.
+//! silent](Batch::is_silent), and the reads that cannot affect another command are skipped. They change nothing, so all
+//! nodes end with the same data.
 
 use adapter_api::Reply;
 use adapter_api::batch::Batch;
@@ -83,6 +83,9 @@ fn run_commands(
                 reply
             }),
         };
+        if matches!(reply, Ok(Reply::Null | Reply::NullArray)) {
+            budget.note_null(&commands, &args);
+        }
         match reply {
             Err(Stop::Storage(error)) => return Err(error),
             Err(Stop::Pending) if !keep_looking() => break,

@@ -103,7 +103,7 @@ impl Flags {
     pub const NOSCRIPT: Self = Self(1 << 10);
     /// Exists for replication only; clients get an unknown command error.
     pub const INTERNAL: Self = Self(1 << 11);
-    /// May take long, so a read with this flag is never inlined into the log entry of the surrounding writes.
+    /// May take long.
     pub const SLOW: Self = Self(1 << 12);
     /// ACL category `@dangerous`.
     pub(crate) const DANGEROUS: Self = Self(1 << 13);

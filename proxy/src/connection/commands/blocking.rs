@@ -30,15 +30,17 @@ const CLAIM_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration:
 const CLAIM_PAUSE_FACTOR: u32 = 20;
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Runs a command that blocks if no data is available.
-    pub(crate) async fn run_blocking(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+    /// Runs a command that blocks if no data is available. A pop that `has_missed` in the log blocks at once.
+    pub(super) async fn run_blocking(
+        &mut self,
+        found: Found,
+        args: &[&[u8]],
+        wait: Wait,
+        has_missed: bool,
+    ) -> Result<(), Closed> {
         self.counts.add(found);
         self.counts.show_last(&self.caller);
         let began = Instant::now();
-        let wait = match Wait::of(found.spec, args) {
-            Ok(wait) => wait,
-            Err(stop) => return self.put(&Reply::from(stop)).await,
-        };
         if !wait.takes() {
             let reply = self.run_blocking_xread(found, args, wait).await?;
             self.counts.end_group(&self.caller, began.elapsed());
@@ -47,7 +49,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if self.caller.shared.blocked.wind_down.has_begun() {
             return Err(self.hold_until_closed().await);
         }
-        let (reply, worked) = match self.take_now(found, args, &wait).await? {
+        let taken = if has_missed { None } else { self.take_now(found, args, &wait).await? };
+        let (reply, worked) = match taken {
             Some(reply) => (reply, began.elapsed()),
             // Time spent blocked does not count for the slow log.
             None => (self.wait_for_turn(found, args, wait, began).await?, Duration::ZERO),
@@ -59,9 +62,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.counts.discard_group();
             self.caller.refresh_user().await?;
             self.caller.not_allowed(&found, args);
-            return self.refuse_call(args, Stop::Error(text.clone())).await;
+            let refusal = self.reject(args, Stop::Error(text.clone())).await;
+            return self.put(&refusal).await;
         }
-        self.counts.add_failures(&self.caller, 0, std::slice::from_ref(&reply));
+        self.caller.count_failure(found, &reply);
         self.counts.end_group(&self.caller, began.elapsed());
         self.caller.note_if_slow(worked, || args.to_vec(), 0);
         self.put_owned(reply).await
@@ -99,7 +103,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         in_log.push(&mut commands, args);
         let mut needed = None;
         loop {
-            let reply_limit = match self.reserve_replies(needed).await {
+            let reply_limit = match self.reserve_replies(needed, true).await {
                 Ok(limit) => limit,
                 Err(reply) => return Ok(Some(reply)),
             };
@@ -108,9 +112,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if !self.caller.shared.blocked.wind_down.admit_pop() {
                 return Err(self.hold_until_closed().await);
             }
-            let pop = Box::new(Pop { place: 0, database, wait: wait.clone() });
-            let proposed =
-                self.store.propose(&mut self.caller, commands.clone().in_scope(scope), Some(pop)).await;
+            let pops = vec![Pop { place: 0, database, wait: wait.clone() }];
+            let proposed = self.store.propose(&mut self.caller, commands.clone().in_scope(scope), pops).await;
             let mut replies = proposed.unwrap_or_else(|reply| vec![reply]);
             needed = Deferral::of(&replies)
                 .and_then(|it| self.caller.account.next_reply_limit(it, 1, reply_limit));
@@ -145,6 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.caller.client.shown().is_blocked = true;
             let ended = self.until_answered(found, args, &waiting, &checks, deadline).await;
             self.caller.client.shown().is_blocked = false;
+            self.store.forget_barrier();
             drop(waiting);
             if let Some(reply) = ended? {
                 return Ok(reply);
@@ -262,6 +266,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let ended = self.until_read(found, args, &wait, &waiting, deadline).await;
         self.caller.client.shown().is_blocked = false;
+        self.store.forget_barrier();
         ended
     }
 

@@ -1,415 +1,305 @@
-//! Batches consecutive commands of a pipeline into a group.
+//! Collects consecutive commands of a pipeline into a group, which needs at most one commit.
 //!
-//! The writes form one proposal, with the short reads between them inlined ([`inline_reads`]). Reads after the last write
-//! share one read barrier ([`Store::barrier`](store::Store::barrier)) and run on this node's storage.
+//! The rule: everything up to the group's last write goes into one proposal, in order. That includes reads, read-only
+//! transactions and messages. What follows the last write runs on this node, after the commit. Replies that are known
+//! earlier wait for their turn. [`answers`](super::answers) runs the group.
 
-use std::sync::Arc;
-use std::time::Instant;
-
-use adapter::command::arg;
 use adapter::command::attribution::Attribution;
-use adapter::command::generic::OWN;
-use adapter::read_memory::{Refused, Reservation};
-use adapter::{CommandBuffer, ReadOutcome, Reply, Spec};
-use bytes::Bytes;
+use adapter::command::blocking::{HANDOVER, Wait};
+use adapter::command::{Flags, may_reply_at_length};
+use adapter::error::Outcome;
+use adapter::{Reply, Spec};
 use conf::Consistency;
-use futures_util::{StreamExt, stream};
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::inline_reads::{self, InlineKind};
-use super::time_slice::TimeSlice;
-use crate::connection::closed::Closed;
-use crate::connection::script_cache;
-use crate::connection::write::MAX_DEFERRABLE_BYTES;
-use crate::connection::{Connection, store};
+use super::exec::Exec;
+use super::reads::ReadCall;
+use crate::blocked::{KeyHash, Pop, encode_hashes};
+use crate::connection::Connection;
+use crate::connection::closed::{Closed, Interrupt};
+use crate::connection::proposal::{MAX_DEFERRABLE_BYTES, Proposal};
 use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
-use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
-use crate::users::SessionUser;
 
-/// An entry is proposed once it reaches this size, so that a pipeline of large values is not in memory twice.
+/// A group runs once its proposal reaches this size, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;
 
-/// An entry starts with room for its whole pipeline, up to this size.
+/// A group starts with room for its whole pipeline, up to these sizes.
 const MAX_RESERVED_BYTES: usize = 16 * 1024;
+const MAX_RESERVED_STEPS: usize = 128;
 
-/// The maximum number of reads inlined between two writes. More would delay other clients longer than an extra entry.
-const MAX_INLINE_READS: usize = 64;
-
-/// The number of concurrent reads, for a storage whose reads wait for another process or a disk.
-const READS_AT_ONCE: usize = 64;
-
-/// What each of the concurrent reads may take without a reservation.
-const CONCURRENT_ALLOWANCE: usize = 16 * 1024;
-
-/// Commands that run together: one log entry, then reads at one consistency level.
+/// Commands that are admitted, and not answered yet.
 pub(crate) struct Group<'a> {
     /// The pipeline.
-    requests: &'a Requests,
-    /// Writes, and the reads between them.
-    entry: CommandBuffer,
-    /// The index of the first request in `entry`.
-    first: usize,
-    /// The estimated reply size of the inlined reads.
-    reply_bytes: usize,
-    /// Whether a write in `entry` may create a large value from short arguments.
-    grows: bool,
-    /// The reads that follow `entry`.
-    reads: Vec<ReadCall>,
-    /// The consistency level of `reads`.
-    consistency: Consistency,
+    pub(super) requests: &'a Requests,
+    pub(super) steps: SmallVec<Step, 1>,
+    pub(super) proposal: Proposal,
+    /// The number of leading steps that the proposal covers.
+    covered: usize,
+}
+
+/// A command of a group.
+pub(super) struct Step {
+    pub(super) task: Task,
+    /// How many commands of the proposal are its own. With none, it runs on this node.
+    pub(super) logged: usize,
+}
+
+/// A command and the index of its request.
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    pub(crate) found: Found,
+    pub(crate) request: usize,
+}
+
+/// What a step does.
+pub(super) enum Task {
+    Write(Call),
+    /// A blocking command. If it finds nothing, the log defers the rest of the proposal.
+    Blocking(Call, Box<Pop>),
+    Read(ReadCall),
+    Publish(Call),
+    Exec(Box<Exec>),
+    /// Lets the clients that are blocked on these keys go first. It has no reply.
+    Handover(Vec<KeyHash>),
+    /// One of the proxy's own commands that neither uses data nor affects other commands.
+    Local(Call),
+    Reply(Reply),
 }
 
 impl<'a> Group<'a> {
     /// An empty group of this pipeline.
     pub(crate) fn new(requests: &'a Requests) -> Self {
-        let (entry, reads, consistency) = Default::default();
-        Self { requests, entry, first: 0, reply_bytes: 0, grows: false, reads, consistency }
+        Self { requests, steps: SmallVec::new(), proposal: Proposal::default(), covered: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.entry.is_empty() && self.reads.is_empty()
+        self.steps.is_empty()
     }
 
-    fn bytes(&self) -> usize {
-        self.entry.bytes().len() + self.reply_bytes
+    /// Appends a step, whose `logged` commands are the last of the proposal.
+    pub(super) fn push(&mut self, task: Task, logged: usize) {
+        if self.steps.len() == 1 {
+            self.steps.reserve(self.requests.len().min(MAX_RESERVED_STEPS));
+        }
+        self.steps.push(Step { task, logged });
+        if logged > 0 {
+            self.covered = self.steps.len();
+        }
     }
 
-    fn push(&mut self, spec: &Spec, in_log: &LogContext, args: &[&[u8]]) {
-        in_log.push(&mut self.entry, args);
-        self.grows |= inline_reads::grows(spec);
+    /// Whether the proposal has reached its size limit.
+    pub(crate) fn is_full(&self) -> bool {
+        self.proposal.bytes() >= ENTRY_BYTES
     }
 
-    /// Whether the pending reads may be inlined, before their reply sizes are checked.
-    fn may_inline(&self) -> bool {
-        !self.entry.is_empty()
-            && self.reads.len() <= MAX_INLINE_READS
-            && self.consistency.is_linearizable()
-            && (!self.grows || self.reads.iter().all(|call| call.rides.may_follow_growth()))
+    /// Whether the group needs a commit or a read barrier.
+    fn uses_data(&self) -> bool {
+        let reads = |step: &Step| matches!(step.task, Task::Read(_) | Task::Exec(_));
+        !self.proposal.is_empty() || self.steps.iter().any(reads)
     }
-}
-
-/// A read command and its position in the pipeline.
-#[derive(Clone, Copy)]
-pub(crate) struct ReadCall {
-    pub(crate) found: Found,
-    /// Whether the read can be inlined in a log entry.
-    pub(crate) rides: InlineKind,
-    /// The index of the request.
-    pub(crate) request: usize,
-    /// The number of leading `RAFT.READ` arguments to skip.
-    pub(crate) before: usize,
-    /// Whether `CLIENT TRACKING` records its keys.
-    pub(crate) tracks: bool,
-    /// Whether it lists keys for a user with key patterns.
-    pub(crate) finds_own_keys: bool,
-}
-
-impl ReadCall {
-    /// Owned arguments, for an asynchronous read.
-    fn args(self, requests: &Requests, user: &SessionUser) -> Vec<Bytes> {
-        let mut args = requests.shared_args(self.request);
-        let limited = user.as_ref().filter(|_| self.finds_own_keys);
-        args.splice(..self.before, limited.into_iter().flat_map(|user| [OWN.into(), user.rights().into()]));
-        args
-    }
-
-    fn borrowed_args(self, requests: &Requests) -> SmallVec<&[u8], 8> {
-        requests.args(self.request).skip(self.before).collect()
-    }
-}
-
-/// The state of deleting the expired keys that a group of reads found. Replies must agree with the log, so a read fails
-/// if its expired keys could not be deleted.
-enum Removal {
-    /// No read has found an expired key.
-    None,
-    /// The deletion was applied. Later reads use the log's clock, by which the keys may not have expired.
-    Done,
-    /// The log could not be written.
-    Failed(Reply),
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Adds a write to the group. If the group ends in reads that cannot be inlined, runs it first.
+    /// Adds a write, or a blocking command with its `wait`.
     pub(crate) async fn add_write(
         &mut self,
         group: &mut Group<'_>,
-        found: Found,
-        index: usize,
+        call: Call,
         args: &[&[u8]],
-    ) -> Result<(), Closed> {
-        let author = self.caller.session.tracker.author(self.caller.client.number, found.spec);
-        let tracks = author.is_some_and(|author| author.tracks);
-        let (database, user) = (self.caller.session.database, &self.caller.session.user);
-        let in_log = match self.caller.in_log(database, found.spec, args, tracks) {
-            Ok(in_log) => in_log.by(author).by_user(user),
-            Err(stop) => {
-                self.run_group(group).await?;
-                self.counts.add(found);
-                return self.put(&Reply::from(stop)).await;
-            }
+        wait: Option<Wait>,
+    ) -> Result<(), Interrupt> {
+        let (spec, session) = (call.found.spec, &self.caller.session);
+        let (author, database) = (session.tracker.author(self.caller.client.number, spec), session.database);
+        let in_log = match self.caller.in_log(database, spec, args, author.is_some_and(|it| it.tracks)) {
+            Ok(in_log) => in_log.by(author).by_user(&session.user),
+            Err(stop) => return Ok(self.add_failure(group, call.found, stop.into()).await?),
         };
-        let bytes: usize = args.iter().map(|arg| arg.len()).sum();
-        let runs_alone = bytes + args.len() * size_of::<u32>() > MAX_DEFERRABLE_BYTES / 2;
-        if runs_alone || !group.reads.is_empty() && !self.inline_pending_reads(group, bytes).await {
-            self.run_group(group).await?;
+        self.begin_write(group, args.iter().map(|arg| arg.len() + size_of::<u32>()).sum(), false).await?;
+        self.counts.set_last(Some(call.found));
+        if group.proposal.is_empty() {
+            group.proposal.commands().reserve(group.requests.wire_bytes().min(MAX_RESERVED_BYTES));
         }
-        self.counts.add(found);
-        if group.entry.is_empty() {
-            group.first = index;
-            group.entry.reserve(group.requests.wire_bytes().min(MAX_RESERVED_BYTES));
-        }
-        group.push(found.spec, &in_log, args);
-        if self.caller.session.skip || group.bytes() >= ENTRY_BYTES {
-            self.run_group(group).await?;
-        }
+        push_command(&mut group.proposal, &in_log, spec, args);
+        let blocking = |wait| Task::Blocking(call, Box::new(Pop { place: 0, database, wait }));
+        group.push(wait.map_or(Task::Write(call), blocking), 1);
         Ok(())
     }
 
-    /// Adds a read to the group. If the group has reads at another consistency level, runs it first.
-    pub(crate) async fn add_read(
+    /// Adds a blocking command if that saves a commit. Otherwise it runs alone, and writes nothing while its keys are empty.
+    pub(crate) async fn add_blocking(
         &mut self,
         group: &mut Group<'_>,
-        call: ReadCall,
-        consistency: Consistency,
-    ) -> Result<(), Closed> {
-        if !group.reads.is_empty() && group.consistency != consistency {
-            self.run_group(group).await?;
+        call: Call,
+        args: &[&[u8]],
+    ) -> Result<(), Interrupt> {
+        let wait = match Wait::of(call.found.spec, args) {
+            Ok(wait) => wait,
+            Err(stop) => return Ok(self.add_failure(group, call.found, stop.into()).await?),
+        };
+        let (shared, session) = (&self.caller.shared, &self.caller.session);
+        let has_company = group.uses_data() || call.request + 1 < group.requests.len();
+        let saves = if wait.takes() { has_company } else { !group.proposal.is_empty() };
+        // If it blocks, the later commands are admitted again. So they must not have used up a `WATCH`, or been shown.
+        let may_repeat =
+            session.watched.keys.is_empty() && !session.watched.has_failed && !shared.monitors.watch();
+        let is_admitted = || !wait.takes() || shared.blocked.wind_down.admit_pop();
+        if saves && may_repeat && !session.skip && shared.chains_scopes() && is_admitted() {
+            return self.add_write(group, call, args, Some(wait)).await;
         }
-        group.consistency = consistency;
-        group.reads.push(call);
-        if self.caller.session.skip {
+        self.run_group(group).await?;
+        Ok(self.run_blocking(call.found, args, wait, false).await?)
+    }
+
+    /// Adds a read. Messages before it go through the log, so that it need not wait for them and for a barrier.
+    pub(crate) fn add_read(&mut self, group: &mut Group<'_>, call: ReadCall) {
+        let follows_message = matches!(group.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }));
+        if follows_message && call.consistency.is_linearizable() {
+            self.log_steps(group);
+        }
+        self.counts.set_last(Some(call.found));
+        group.push(Task::Read(call), 0);
+    }
+
+    /// Adds `PUBLISH` or `SPUBLISH`. It bypasses the log unless it would then need a round trip of its own.
+    pub(crate) async fn add_publish(&mut self, group: &mut Group<'_>, call: Call) -> Result<(), Interrupt> {
+        let follows_message = matches!(group.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }));
+        self.counts.set_last(Some(call.found));
+        group.push(Task::Publish(call), 0);
+        if self.caller.session.subscribed.is_some() {
+            // A subscriber receives its own message right after each reply.
+            self.run_group(group).await?;
+        } else if !follows_message && group.uses_data() {
+            self.log_steps(group);
+        }
+        Ok(())
+    }
+
+    /// Adds a handover, for which the leader stops the proposal if clients are blocked on the keys.
+    pub(crate) fn add_handover(&mut self, group: &mut Group<'_>, keys: Vec<KeyHash>) {
+        group.push(Task::Handover(keys), 0);
+        if !group.proposal.is_empty() {
+            self.log_steps(group);
+        }
+    }
+
+    /// Adds a reply that is already known.
+    pub(crate) async fn add_reply(&mut self, group: &mut Group<'_>, reply: Reply) -> Result<(), Closed> {
+        if group.is_empty() {
+            return self.put(&reply).await;
+        }
+        group.push(Task::Reply(reply), 0);
+        Ok(())
+    }
+
+    async fn add_failure(&mut self, group: &mut Group<'_>, found: Found, error: Reply) -> Result<(), Closed> {
+        self.counts.add(found);
+        self.caller.count_failure(found, &error);
+        self.counts.end_group(&self.caller, std::time::Duration::ZERO);
+        self.add_reply(group, error).await
+    }
+
+    /// Lets the proposal cover all steps, so that a write of this size can follow. If it cannot, runs the group.
+    pub(super) async fn begin_write(
+        &mut self,
+        group: &mut Group<'_>,
+        bytes: usize,
+        is_transaction: bool,
+    ) -> Result<(), Interrupt> {
+        let continues_scope =
+            !is_transaction && group.covered == group.steps.len() && !group.proposal.ends_in_transaction();
+        if bytes > MAX_DEFERRABLE_BYTES / 2 || !continues_scope && !self.log_steps(group) {
             self.run_group(group).await?;
         }
         Ok(())
     }
 
-    /// Inlines the group's trailing reads in its entry if all are eligible and fit, along with the next write. Returns
-    /// whether it did. If any read needs a barrier, the others share it.
-    async fn inline_pending_reads(&mut self, group: &mut Group<'_>, write_bytes: usize) -> bool {
-        let shared = Arc::clone(&self.caller.shared);
-        let adapter = shared.handle.adapter();
-        // With an external storage, each cache miss would stall this entry and all later ones. Outside the log, only
-        // this connection waits.
-        if adapter.reads_wait() || !group.may_inline() {
+    /// Moves the steps after the last write into the proposal, if all can run there and fit. Returns whether it did.
+    fn log_steps(&mut self, group: &mut Group<'_>) -> bool {
+        let Group { requests, steps, proposal, covered } = group;
+        let bytes_of = |step: &Step| match &step.task {
+            Task::Read(ReadCall { request, .. }) | Task::Publish(Call { request, .. }) => {
+                requests.args(*request).map(|arg| arg.len() + size_of::<u32>()).sum()
+            }
+            Task::Exec(exec) => exec.bytes(),
+            _ => 0,
+        };
+        let pending = &mut steps[*covered..];
+        if !self.caller.shared.chains_scopes()
+            || !pending.iter().all(|step| self.may_log(&step.task, !proposal.is_empty()))
+            || proposal.bytes() + pending.iter().map(bytes_of).sum::<usize>() >= ENTRY_BYTES
+        {
             return false;
         }
-        let (mut bytes, mut reply_bytes) = (group.bytes() + write_bytes, 0);
-        let mut calls = Vec::with_capacity(group.reads.len());
-        for call in &group.reads {
-            let args = call.borrowed_args(group.requests);
-            let Some(reply) = call.rides.reply_bytes(adapter, self.caller.session.database, &args).await
-            else {
-                return false;
-            };
-            reply_bytes += reply;
-            bytes += reply + args.iter().map(|arg| arg.len()).sum::<usize>();
-            if bytes >= ENTRY_BYTES {
-                return false;
+        for step in pending {
+            match self.log_task(&mut step.task, proposal, requests) {
+                Ok(logged) => step.logged = logged,
+                Err(stop) => step.task = Task::Reply(stop.into()),
             }
-            calls.push(args);
         }
-        for (call, args) in std::mem::take(&mut group.reads).into_iter().zip(calls) {
-            self.counts.add(call.found);
-            // Reads name no other database.
-            let author =
-                call.tracks.then_some(Attribution { connection: self.caller.client.number, tracks: true });
-            LogContext::of_read(self.caller.session.database).by(author).push(&mut group.entry, &args);
-        }
-        group.reply_bytes += reply_bytes;
+        *covered = steps.len();
         true
     }
 
-    /// Runs what is in the group, and leaves it empty.
-    pub(crate) async fn run_group(&mut self, group: &mut Group<'_>) -> Result<(), Closed> {
-        let Group { requests, entry, first, reads, consistency, .. } =
-            std::mem::replace(group, Group::new(group.requests));
-        if !entry.is_empty() {
-            self.counts.show_last(&self.caller);
-            self.run_entry(entry, first, requests).await?;
-        }
-        if !reads.is_empty() {
-            for call in &reads {
-                self.counts.add(call.found);
-            }
-            self.counts.show_last(&self.caller);
-            self.run_reads(consistency, &reads, requests).await?;
-        }
-        Ok(())
-    }
-
-    async fn run_reads(
-        &mut self,
-        consistency: Consistency,
-        calls: &[ReadCall],
-        requests: &Requests,
-    ) -> Result<(), Closed> {
-        let began = Instant::now();
-        if let Err(error) = self.store.barrier(&self.caller, consistency).await {
-            let reply = error.reply();
-            self.counts.fail_group(&self.caller);
-            self.counts.end_group(&self.caller, began.elapsed());
-            for _ in calls {
-                self.put(&reply).await?;
-            }
-            return Ok(());
-        }
-        let scripts = calls.iter().filter(|call| {
-            requests.args(call.request).nth(call.before).is_some_and(|name| arg::is(name, "eval_ro"))
-        });
-        let user = self.caller.session.user.clone();
-        let scripts: Vec<_> = scripts.map(|call| call.args(requests, &user)).collect();
-        if !scripts.is_empty() {
-            Box::pin(script_cache::add(&self.caller.shared, scripts)).await;
-        }
-        self.remember(calls, requests);
-        let now_ms = self.caller.shared.handle.now_ms();
-        let mut removal = Removal::None;
-        let shared = Arc::clone(&self.caller.shared);
-        // SELECT ends a group.
-        let database = self.caller.session.database;
-        let account = Arc::clone(&self.caller.account);
-        let begin = |call: &ReadCall| {
-            let read = shared.handle.adapter().read(database, call.args(requests, &user), now_ms);
-            Reservation::new(Arc::clone(&account) as _, CONCURRENT_ALLOWANCE, 0).run(read)
-        };
-        let mut begun = (shared.handle.adapter().reads_wait())
-            .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
-        let mut slice = TimeSlice::begin(&shared.slices).await;
-        for (position, call) in calls.iter().enumerate() {
-            slice.count_read().await;
-            let (later, now_ms) =
-                (&calls[position + 1..], if matches!(removal, Removal::Done) { 0 } else { now_ms });
-            let ran = match if let Some(begun) = &mut begun { begun.next().await } else { None } {
-                Some(ran) => ran,
-                None => {
-                    self.caller.account.empty().run(self.read_ahead(*call, later, requests, now_ms)).await
-                }
-            };
-            let (mut outcome, mut reservation) = match ran {
-                Ok(ran) => ran,
-                Err(refused) => {
-                    // The later reads hold reservations, so they start again, one at a time.
-                    begun = None;
-                    Box::pin(self.read(*call, requests, now_ms, Some(refused))).await?
-                }
-            };
-            let removes = consistency.removes_what_is_due();
-            if removes && !outcome.expired.is_empty() && matches!(removal, Removal::None) {
-                let mut keys = std::mem::take(&mut outcome.expired);
-                // The reply is void, and the next reads may have to wait for memory.
-                (begun, outcome.reply, reservation) = (None, Reply::Null, self.caller.account.empty());
-                // One removal for all reads of the group, not one for each.
-                for later in later {
-                    slice.count_read().await;
-                    keys.extend(Box::pin(self.read(*later, requests, now_ms, None)).await?.0.expired);
-                }
-                removal = store::expire(&shared.handle, &keys)
-                    .await
-                    .map_or_else(Removal::Failed, |()| Removal::Done);
-                // The deletion has dropped these keys from the tracking table.
-                self.remember(&calls[position..], requests);
-                match &removal {
-                    Removal::Done => {
-                        (outcome, reservation) = Box::pin(self.read(*call, requests, 0, None)).await?
-                    }
-                    _ => outcome.expired = keys,
-                }
-            }
-            self.counts.add_lookups(outcome.lookups);
-            if outcome.reply.is_error() {
-                shared.eviction.answer_frequency(database, &call.borrowed_args(requests), &mut outcome.reply);
-            }
-            if outcome.reply.is_error() {
-                self.caller.shared.stats.by_command.failed(call.found.spec, 1);
-            }
-            if let Removal::Failed(error) = &removal
-                && !outcome.expired.is_empty()
-            {
-                outcome.reply = error.clone();
-            }
-            self.socket.reservation = Some(reservation);
-            self.put_owned(outcome.reply).await?;
-        }
-        // An upper bound on the log index that these reads observed.
-        self.caller.session.saw(self.caller.shared.handle.seen_upto());
-        let took = began.elapsed();
-        self.caller.shared.stats.read(took);
-        self.counts.end_group(&self.caller, took);
-        self.caller.note_if_slow(took, || requests.args(calls[0].request).collect(), calls.len() - 1);
-        Ok(())
-    }
-
-    /// Registers the keys of tracked reads for invalidation, before they are read.
-    fn remember(&self, calls: &[ReadCall], requests: &Requests) {
-        for call in calls.iter().filter(|call| call.tracks) {
-            let args: Vec<&[u8]> = requests.args(call.request).collect();
-            let keys = call.found.spec.key_indices(&args).into_iter().map(|index| args[index]);
-            self.caller.shared.tracking.remember(self.caller.client.number, keys);
+    /// Whether a task may run in the log. What works without a majority must keep doing so.
+    fn may_log(&self, task: &Task, follows_write: bool) -> bool {
+        let handle = &self.caller.shared.handle;
+        let is_writable = || handle.proxies().has_majority() && handle.room() == raft::Room::Enough;
+        let may_read = |level: Consistency| level.is_linearizable() || follows_write && is_writable();
+        match task {
+            Task::Read(call) => !call.spec.flags.has(Flags::VIEW_ONLY) && may_read(call.consistency),
+            Task::Exec(exec) => !exec.needs_view() && may_read(self.caller.session.consistency),
+            Task::Publish(_) => is_writable(),
+            _ => true,
         }
     }
 
-    /// Runs a read, and waits for memory as often as it is refused.
-    async fn read(
-        &mut self,
-        call: ReadCall,
-        requests: &Requests,
-        now_ms: u64,
-        mut refused: Option<Refused>,
-    ) -> Result<(ReadOutcome, Reservation), Closed> {
-        loop {
-            let reservation = match refused {
-                Some(refused) => self.wait_for_reservation(refused).await?,
-                None => self.caller.account.empty(),
-            };
-            match reservation.run(self.read_ahead(call, &[], requests, now_ms)).await {
-                Ok(ran) => return Ok(ran),
-                Err(again) => refused = Some(again),
+    /// Appends a task's commands to the proposal, and returns their number.
+    fn log_task(&mut self, task: &mut Task, proposal: &mut Proposal, requests: &Requests) -> Outcome<usize> {
+        match task {
+            Task::Read(call) => {
+                let (args, connection) = (call.borrowed_args(requests), self.caller.client.number);
+                // A script gets its limits as if it were tracked, so that every node meters it alike.
+                let in_log = self.caller.in_log(call.database, call.spec, &args, true)?;
+                let author = call.tracks.then_some(Attribution { connection, tracks: true });
+                push_command(proposal, &in_log.by(author), call.spec, &args);
             }
+            Task::Publish(call) => {
+                let args: SmallVec<&[u8], 3> = requests.args(call.request).collect();
+                proposal.commands().push(&args);
+                self.publisher.note_logged_message();
+            }
+            Task::Handover(keys) => proposal.commands().push(&[HANDOVER.as_bytes(), &encode_hashes(keys)]),
+            Task::Exec(exec) => return Ok(proposal.push_transaction(exec.encode(&self.caller)?)),
+            Task::Write(_) | Task::Blocking(..) | Task::Local(_) | Task::Reply(_) => return Ok(0),
         }
+        Ok(1)
     }
+}
 
-    /// If the read has to wait for the disk, the data of the `later` ones is loaded meanwhile.
-    async fn read_ahead(
-        &self,
-        call: ReadCall,
-        later: &[ReadCall],
-        requests: &Requests,
-        now_ms: u64,
-    ) -> ReadOutcome {
-        let (adapter, database) = (self.caller.shared.handle.adapter(), self.caller.session.database);
-        let user = &self.caller.session.user;
-        if !call.finds_own_keys
-            && let Some(outcome) = adapter.read_now(database, &call.borrowed_args(requests), now_ms)
-        {
-            return outcome;
-        }
-        if !later.is_empty() && adapter.has_slow_disk() {
-            let calls = std::iter::once(&call).chain(later).take(READS_AT_ONCE);
-            let calls = Vec::from_iter(
-                calls.map(|call| adapter::ReadCall { database, args: call.args(requests, user) }),
-            );
-            adapter.preload(&calls).await;
-        }
-        adapter.read(database, call.args(requests, user), now_ms).await
-    }
+fn push_command(proposal: &mut Proposal, in_log: &LogContext, spec: &Spec, args: &[&[u8]]) {
+    in_log.push(proposal.commands(), args);
+    proposal.may_have_large_reply = proposal.may_have_large_reply || may_reply_at_length(spec, args);
 }
 
 #[cfg(test)]
 mod tests {
+    use adapter::CommandBuffer;
+
     use super::*;
     use crate::connection::fixture::Fixture;
 
     #[tokio::test]
-    async fn reads_are_inlined_up_to_the_count_limit() {
+    async fn reads_join_the_proposal_up_to_its_size_limit() {
         let mut node = Fixture::start().await;
-        for n in MAX_INLINE_READS - 1..=MAX_INLINE_READS + 1 {
-            let replies = node.run(&format!("SET k 1;{}SET k 2", "GET k;".repeat(n))).await;
-            assert_eq!(replies, format!("+OK\r\n{}+OK\r\n", "$1\r\n1\r\n".repeat(n)));
-            assert_eq!(node.batches(), if n <= MAX_INLINE_READS { 1 } else { 3 }, "{n}");
+        let mut write = CommandBuffer::default();
+        write.push(&[b"SET", b"k", b"1"]);
+        for n in ENTRY_BYTES - 1..=ENTRY_BYTES + 1 {
+            let key = "k".repeat(n - write.bytes().len() - "GET".len() - 2 * size_of::<u32>());
+            assert_eq!(node.run(&format!("SET k 1;GET {key};SET k 2")).await, "+OK\r\n$-1\r\n+OK\r\n");
+            assert_eq!(node.batches(), if n < ENTRY_BYTES { 1 } else { 3 }, "{n}");
         }
     }
 

@@ -2,20 +2,72 @@
 
 use std::time::Instant;
 
-use adapter::command::{Group, once};
+use adapter::command::{Group as Family, once};
 use adapter::{Reply, Stop};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::group::{Call, Group, Task};
 use crate::clients::LARGE;
 use crate::connection::Connection;
-use crate::connection::closed::Closed;
+use crate::connection::closed::{Closed, Interrupt};
 use crate::local_commands;
 use crate::resp::lookup::{Found, named};
 use crate::session::Watched;
 
+/// How one of the proxy's own commands depends on the others of its pipeline.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// It neither uses data nor affects other commands, so it runs when its reply is due.
+    None,
+    /// It only changes how later commands are admitted, so it runs at once.
+    Admission,
+    /// It observes or changes the server or the protocol, so the earlier commands must be answered first.
+    Server,
+}
+
+impl Effect {
+    pub(super) fn of(found: Found) -> Self {
+        match (found.parent.map(|parent| parent.name), found.spec.name) {
+            (None, "ping" | "echo" | "time") | (Some("client"), "id" | "getname" | "setname" | "setinfo") => {
+                Self::None
+            }
+            (None, "select" | "multi" | "exec" | "discard" | "unwatch") | (Some("client"), "caching") => {
+                Self::Admission
+            }
+            _ => Self::Server,
+        }
+    }
+}
+
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
+    /// Runs one of the proxy's own commands, or adds it to the group.
+    pub(crate) async fn add_front(
+        &mut self,
+        group: &mut Group<'_>,
+        call: Call,
+        args: &[&[u8]],
+    ) -> Result<(), Interrupt> {
+        match Effect::of(call.found) {
+            Effect::Server => {
+                self.run_group(group).await?;
+                self.store.forget_barrier();
+                self.run_front(call.found, args).await?;
+            }
+            _ if group.is_empty() => self.run_front(call.found, args).await?,
+            Effect::Admission => {
+                let reply = self.ask_front(call.found, args).await;
+                group.push(Task::Reply(reply.unwrap_or(Reply::Null)), 0);
+            }
+            Effect::None => {
+                self.counts.set_last(Some(call.found));
+                group.push(Task::Local(call), 0);
+            }
+        }
+        Ok(())
+    }
+
     /// Runs one of the proxy's own commands, and adds its reply.
-    pub(crate) async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+    pub(super) async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         if found.parent.is_none() && found.spec.name == "reset" {
             self.caller.session.subscribed = None;
         }
@@ -23,7 +75,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.socket.deliver_all(&self.caller);
         match self.ask_front(found, args).await {
             // Operators and their tools need the cause.
-            Some(reply) if local_commands::changes(found) || found.spec.group == Group::Cluster => {
+            Some(reply) if local_commands::changes(found) || found.spec.group == Family::Cluster => {
                 self.socket.put_verbatim(&self.caller, &reply).await
             }
             Some(reply) => self.put(&reply).await,
@@ -51,15 +103,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let answer = local_commands::run(&mut caller.context(), found, args).await;
         let answer = answer.unwrap_or_else(|stop| Some(Reply::from(stop)));
         let took = began.elapsed();
-        counts.add_failures(caller, 0, answer.as_slice());
+        answer.iter().for_each(|reply| caller.count_failure(found, reply));
         counts.end_group(caller, took);
         caller.note_if_slow(took, || args.to_vec(), 0);
         answer
     }
 
-    /// Answers a rejected call. A rejected `EXEC` ends the transaction, and says so even if there is none.
+    /// Records a rejected call, and returns its reply. A rejected `EXEC` ends the transaction, and says so even if there is none.
     /// `RAFT.ONCE … EXEC` ends it too, but keeps its error code.
-    pub(crate) async fn refuse_call(&mut self, args: &[&[u8]], stop: Stop) -> Result<(), Closed> {
+    pub(crate) async fn reject(&mut self, args: &[&[u8]], stop: Stop) -> Reply {
         if local_commands::audited::is_denied(&stop) {
             Box::pin(local_commands::audited::denied(&self.caller.context(), args, &stop)).await;
         }
@@ -73,21 +125,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.caller.session.transaction = None;
             self.caller.session.watched = Watched::default();
         }
+        self.doom_transaction();
         match Reply::from(stop) {
             Reply::Error(text) if is_exec => {
                 let why = text.strip_prefix("ERR ").unwrap_or(&text);
-                let text = format!("EXECABORT Transaction discarded because of: {why}");
-                self.put(&Reply::Error(text.into())).await
+                Reply::Error(format!("EXECABORT Transaction discarded because of: {why}").into())
             }
-            reply => self.refuse(&reply).await,
+            reply => reply,
         }
     }
 
     /// Answers with an error that also aborts the current transaction at its `EXEC`.
-    pub(crate) async fn refuse(&mut self, why: &Reply) -> Result<(), Closed> {
+    pub(crate) async fn refuse(&mut self, group: &mut Group<'_>, why: Reply) -> Result<(), Closed> {
+        self.doom_transaction();
+        self.add_reply(group, why).await
+    }
+
+    fn doom_transaction(&mut self) {
         if let Some(transaction) = &mut self.caller.session.transaction {
             transaction.is_refused = true;
         }
-        self.put(why).await
     }
 }

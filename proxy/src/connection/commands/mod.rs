@@ -2,21 +2,23 @@
 //!
 //! | module | commands |
 //! |---|---|
-//! | [`group`] | writes and reads that run together |
-//! | [`inline_reads`] | the reads that may join a log entry between writes |
+//! | [`group`], [`answers`] | the commands that share one commit: collecting them, and running them |
+//! | [`reads`] | reads outside the log |
 //! | [`time_slice`] | a long run of reads, which yields to other tasks |
-//! | [`transaction`] | `MULTI` to `EXEC` |
+//! | [`transaction`], [`exec`] | the commands after `MULTI`, and `EXEC` |
 //! | [`watch`] | `WATCH` |
 //! | [`blocking`] | commands that wait for an element |
 //! | [`pubsub`] | Pub/Sub |
 //! | [`relayed`] | commands for a storage whose data is not adopted yet |
 //! | [`local`] | the commands that the proxy answers itself, and rejected commands |
 
+mod answers;
 mod blocking;
+mod exec;
 pub(super) mod group;
-pub(super) mod inline_reads;
 mod local;
 pub(super) mod pubsub;
+pub(super) mod reads;
 mod relayed;
 pub(super) mod time_slice;
 mod transaction;

@@ -10,15 +10,17 @@ use std::time::{Duration, Instant};
 
 use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
+use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 
+use super::group::Call;
 use crate::connection::Connection;
 use crate::connection::caller::Caller;
 use crate::connection::closed::Closed;
-use crate::pubsub::{Kind, Receivers, Subscribed};
-use crate::resp::Protocol;
+use crate::pubsub::{Kind, Subscribed};
 use crate::resp::lookup::Found;
+use crate::resp::{Protocol, Requests};
 use crate::session::Session;
 
 /// The maximum number of messages in flight per pipeline.
@@ -45,15 +47,14 @@ const ALLOWED: &[&str] = &[
 /// A connection's state as a publisher.
 #[derive(Default)]
 pub(crate) struct Publisher {
-    pending: Option<Published>,
-    /// The client has run a script or a transaction, which may publish from the log.
+    /// The client may have published from the log.
     publishes_in_log: bool,
 }
 
 impl Publisher {
-    /// Whether a `PUBLISH` is not answered yet.
-    pub(crate) fn has_pending(&self) -> bool {
-        self.pending.is_some()
+    /// Notes that a `PUBLISH` goes through the log.
+    pub(super) fn note_logged_message(&mut self) {
+        self.publishes_in_log = true;
     }
 
     /// Notes a command that is about to run.
@@ -66,13 +67,6 @@ impl Publisher {
         let may_have = self.publishes_in_log || shared.config.load().listen.keyspace_events.publishes();
         if may_have { session.written } else { 0 }
     }
-}
-
-/// Messages whose receivers are not counted yet.
-struct Published {
-    /// When the first of them was published.
-    began: Instant,
-    receivers: Vec<Receivers>,
 }
 
 /// Whether a command publishes a message.
@@ -123,12 +117,9 @@ pub(crate) fn is_barred(session: &Session, found: &Found) -> bool {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Runs a Pub/Sub command.
+    /// Runs a Pub/Sub command that publishes nothing.
     pub(crate) async fn run_pubsub(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         debug_assert!(found.spec.group == Commands::PubSub, "another command");
-        if publishes(found.spec) {
-            return self.publish_message(found, args).await;
-        }
         let Some(confirmations) = self.change_subscriptions(found, args) else {
             return self.run_front(found, args).await;
         };
@@ -200,37 +191,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         confirmations
     }
 
-    /// `PUBLISH`, `SPUBLISH`
-    async fn publish_message(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        self.counts.add(found);
-        self.counts.show_last(&self.caller);
-        let (after, sharded) =
-            (self.publisher.last_logged_message(&self.caller), found.spec.name == "spublish");
+    /// Sends the messages of `PUBLISH` and `SPUBLISH` commands past the log, and replies with their receiver counts.
+    pub(super) async fn publish_messages(
+        &mut self,
+        calls: &[Call],
+        requests: &Requests,
+    ) -> Result<(), Closed> {
+        let after = self.publisher.last_logged_message(&self.caller);
         self.caller.shared.pubsub.in_log.delivered(after).await;
-        let receivers = self.caller.shared.pubsub.publish(after, args[1], args[2], sharded);
-        let none = || Published { began: Instant::now(), receivers: Vec::new() };
-        let published = self.publisher.pending.get_or_insert_with(none);
-        published.receivers.push(receivers);
-        // A subscriber receives its own message right after each reply.
-        if published.receivers.len() == MAX_IN_FLIGHT
-            || self.caller.session.skip
-            || self.caller.session.subscribed.is_some()
-        {
-            self.answer_published().await?;
-        }
-        Ok(())
-    }
-
-    /// Replies to the pending `PUBLISH` commands with their receiver counts.
-    pub(crate) async fn answer_published(&mut self) -> Result<(), Closed> {
-        let Some(Published { began, receivers }) = self.publisher.pending.take() else { return Ok(()) };
-        let mut counts = Vec::with_capacity(receivers.len());
-        for receivers in receivers {
-            counts.push(receivers.count().await);
-        }
-        self.counts.end_group(&self.caller, began.elapsed());
-        for count in counts {
-            self.put(&Reply::count(count)).await?;
+        for calls in calls.chunks(MAX_IN_FLIGHT) {
+            let (began, mut pending) = (Instant::now(), Vec::with_capacity(calls.len()));
+            for Call { found, request } in calls {
+                self.counts.add(*found);
+                let args: SmallVec<&[u8], 3> = requests.args(*request).collect();
+                let sharded = found.spec.name == "spublish";
+                pending.push(self.caller.shared.pubsub.publish(after, args[1], args[2], sharded));
+            }
+            let mut counts = Vec::with_capacity(pending.len());
+            for receivers in pending {
+                counts.push(receivers.count().await);
+            }
+            self.counts.end_group(&self.caller, began.elapsed());
+            for count in counts {
+                self.put(&Reply::count(count)).await?;
+            }
         }
         self.socket.deliver_all(&self.caller);
         Ok(())

@@ -9,7 +9,7 @@ use super::group::Group;
 use crate::cluster::adoption::relay::{self, Access};
 use crate::connection::Connection;
 use crate::connection::classify::READ;
-use crate::connection::closed::Closed;
+use crate::connection::closed::Interrupt;
 use crate::resp::lookup::Found;
 use crate::session::Session;
 
@@ -20,17 +20,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         group: &mut Group<'_>,
         found: Found,
         args: &[&[u8]],
-    ) -> Result<bool, Closed> {
+    ) -> Result<bool, Interrupt> {
         let Some(access) = access(&self.caller.session, found.spec) else { return Ok(false) };
         self.run_group(group).await?;
         let began = Instant::now();
         let Some(reply) = relay::answer(&self.caller.shared, access, args).await else { return Ok(false) };
         self.counts.add(found);
-        self.counts.add_failures(&self.caller, 0, std::slice::from_ref(&reply));
+        self.caller.count_failure(found, &reply);
         self.counts.end_group(&self.caller, began.elapsed());
         self.caller.show_to_monitors(found.spec, args);
         // In a transaction, the reply can only be an error.
-        self.refuse(&reply).await.map(|()| true)
+        self.refuse(group, reply).await?;
+        Ok(true)
     }
 }
 

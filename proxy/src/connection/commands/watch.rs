@@ -102,7 +102,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (mut commands, names) = (CommandBuffer::default(), keys.iter().map(|key| &key.key[..]));
         let args: Vec<&[u8]> = std::iter::once(missing_keys::WATCH.as_bytes()).chain(names).collect();
         commands.push_in(Some(self.caller.session.database), &args);
-        let tokens = revisions_of(self.store.propose(&mut self.caller, commands, None).await?)?;
+        let tokens = revisions_of(self.store.propose(&mut self.caller, commands, Vec::new()).await?)?;
         self.store.barrier(&self.caller, Consistency::Session).await.map_err(|error| error.reply())?;
         // A key that was created in the meantime is watched by its revision.
         let mut conditions = Vec::new();

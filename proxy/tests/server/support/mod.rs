@@ -80,7 +80,8 @@ impl TestService {
         let mut last = self.index.lock().await;
         *last += 1;
         let index = *last;
-        let batch = Batch::new(unix_ms(), index, [&commands]).at_revision(index);
+        let batch =
+            Batch::new(unix_ms(), index, [&commands]).at_revision(index).at_version(self.cluster_version());
         let position = Position { index, ..Position::default() };
         let _turn = self.read_views.turn().await;
         let replies = self.adapter.apply(Run { batches: vec![batch], position }).await.unwrap();
