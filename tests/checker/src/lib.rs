@@ -13,6 +13,7 @@
 //! | [`transfers`] | transaction atomicity: the sum of all balances is constant |
 //! | [`revisions`] | at most one conditional write succeeds per revision |
 //! | [`queues`] | each element is delivered to only one blocked client |
+//! | [`pipelines`] | the commands of a pipeline take effect in order, and its reads see no later write |
 //! | [`once`] | a retried command is applied once, and returns the reply of that execution |
 
 pub mod collections;
@@ -22,6 +23,7 @@ pub mod failure;
 pub mod history;
 pub mod levels;
 pub mod once;
+pub mod pipelines;
 pub mod plan;
 pub mod queues;
 pub mod register;

@@ -71,27 +71,12 @@ impl Connection {
     /// Pipelines requests and returns their replies as an array. One rejection or unknown outcome applies to all, so
     /// the requests must be one transaction, or only the last may write.
     pub fn call_all(&mut self, requests: &[Request]) -> Answer {
+        self.pipeline(requests).map_or_else(|error| Answer::Lost(error.to_string()), answer_of)
+    }
+
+    fn pipeline(&mut self, requests: &[Request]) -> std::io::Result<Vec<Frame>> {
         let encode = |request: &Request| encode(&request.iter().map(String::as_bytes).collect::<Vec<_>>());
-        let requests: Vec<Vec<u8>> = requests.iter().map(encode).collect();
-        let frames = match self.exchange(&requests.concat(), requests.len()) {
-            Ok(frames) => frames,
-            Err(error) => return Answer::Lost(error.to_string()),
-        };
-        // A node with a full disk returns this error to reads until it exits. Writes never get it.
-        let has_failed =
-            |frame: &&Frame| matches!(frame, Frame::Error(text) if text.contains("storage failed"));
-        let nested = frames.iter().flat_map(Frame::items);
-        if let Some(error) = frames.iter().chain(nested).find(has_failed) {
-            return Answer::Lost(format!("{error:?}"));
-        }
-        let no_replies = frames.iter().filter_map(|frame| match frame {
-            Frame::Error(text) => {
-                Some(refusal(text.clone())).filter(|answer| !matches!(answer, Answer::Reply(_)))
-            }
-            _ => None,
-        });
-        let no_reply = no_replies.max_by_key(|answer| matches!(answer, Answer::Lost(_)));
-        no_reply.unwrap_or(Answer::Reply(Frame::Array(frames)))
+        self.exchange(&Vec::from_iter(requests.iter().flat_map(encode)), requests.len())
     }
 
     /// Sends encoded requests and waits for `count` replies.
@@ -111,6 +96,24 @@ impl Connection {
         }
         Ok(frames)
     }
+}
+
+/// The replies as an array, or the least certain outcome among them.
+fn answer_of(frames: Vec<Frame>) -> Answer {
+    // A node with a full disk returns this error to reads until it exits. Writes never get it.
+    let has_failed = |frame: &&Frame| matches!(frame, Frame::Error(text) if text.contains("storage failed"));
+    let nested = frames.iter().flat_map(Frame::items);
+    if let Some(error) = frames.iter().chain(nested).find(has_failed) {
+        return Answer::Lost(format!("{error:?}"));
+    }
+    let no_replies = frames.iter().filter_map(|frame| match frame {
+        Frame::Error(text) => {
+            Some(refusal(text.clone())).filter(|answer| !matches!(answer, Answer::Reply(_)))
+        }
+        _ => None,
+    });
+    let no_reply = no_replies.max_by_key(|answer| matches!(answer, Answer::Lost(_)));
+    no_reply.unwrap_or(Answer::Reply(Frame::Array(frames)))
 }
 
 /// Classifies an error reply by outcome, as specified in docs/guarantees.md.
@@ -206,6 +209,22 @@ impl Client {
     /// Pipelines requests to the current node with [`Connection::call_all`].
     pub fn call_all(&mut self, requests: &[Request]) -> Option<CallResult> {
         self.ask(|connection| connection.call_all(requests))
+    }
+
+    /// Sends several lists of requests as one pipeline. Returns for each what [`Self::call_all`] would, or nothing if
+    /// connecting fails.
+    pub fn call_each(&mut self, lists: &[Vec<Request>]) -> Vec<CallResult> {
+        let mut frames = None;
+        let whole = self.ask(|connection| match connection.pipeline(&lists.concat()) {
+            Ok(received) => answer_of(frames.insert(received).clone()),
+            Err(error) => Answer::Lost(error.to_string()),
+        });
+        let Some(whole) = whole else { return Vec::new() };
+        let part = |list: &Vec<Request>| match &mut frames {
+            Some(frames) => CallResult { answer: answer_of(frames.drain(..list.len()).collect()), ..whole },
+            None => whole.clone(),
+        };
+        lists.iter().map(part).collect()
     }
 
     fn ask(&mut self, ask: impl FnOnce(&mut Connection) -> Answer) -> Option<CallResult> {

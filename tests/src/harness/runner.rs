@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use super::checker::collections::Held;
 use super::checker::{
-    Verdict, collections, expiry, levels, once, queues, register, revisions, transactions, transfers,
+    Verdict, collections, expiry, levels, once, pipelines, queues, register, revisions, transactions,
+    transfers,
 };
 use super::client::{Client, Shared};
 use super::deployment::{Deployment, WAIT_TIMEOUT, ask};
@@ -410,6 +411,7 @@ fn check(histories: &Histories, held: &[BTreeMap<String, Held>]) -> Result<()> {
         transfers::check(&histories.transfers),
         revisions::check(&histories.revisions),
         queues::check(&histories.queues),
+        pipelines::check(&histories.pipelines),
         once::check(&histories.once),
         register::check(&histories.register, BUDGET),
     ]);

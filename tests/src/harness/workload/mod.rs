@@ -11,12 +11,14 @@
 //! | [`transfers`] | transfer amounts between accounts by `EXEC` | [`checker::transfers`] |
 //! | [`revisions`] | increment counters with `RAFT.IF` | [`checker::revisions`] |
 //! | [`queues`] | push elements, and wait for them | [`checker::queues`] |
+//! | [`pipelines`] | send pipelines that mix all kinds of commands | [`checker::pipelines`] |
 //! | [`once`] | retry commands with `RAFT.ONCE` until they are answered | [`checker::once`] |
 
 pub mod collections;
 pub mod expiry;
 pub mod levels;
 pub mod once;
+pub mod pipelines;
 pub mod queues;
 pub mod register;
 mod requests;
@@ -36,6 +38,7 @@ use super::checker::collections::CollectionOperation;
 use super::checker::expiry::ExpiryOperation;
 use super::checker::levels::LevelOperation;
 use super::checker::once::OnceOperation;
+use super::checker::pipelines::PipelineOperation;
 use super::checker::queues::QueueOperation;
 use super::checker::register::RegisterOperation;
 use super::checker::revisions::RevisionOperation;
@@ -68,6 +71,8 @@ pub struct Clients {
     pub revisions: u32,
     /// Queue producers and blocking consumers.
     pub queues: u32,
+    /// Clients of mixed pipelines.
+    pub pipelines: u32,
     /// Clients that retry with `RAFT.ONCE`.
     pub once: u32,
     /// The command that register and list transaction clients send first on each connection.
@@ -85,6 +90,7 @@ impl Default for Clients {
             transfers: 3,
             revisions: 3,
             queues: 6,
+            pipelines: 2,
             once: 4,
             greeting: None,
         }
@@ -110,13 +116,15 @@ pub struct Histories {
     pub revisions: Vec<RevisionOperation>,
     /// Queue operations.
     pub queues: Vec<QueueOperation>,
+    /// The steps of mixed pipelines.
+    pub pipelines: Vec<PipelineOperation>,
     /// `RAFT.ONCE` operations.
     pub once: Vec<OnceOperation>,
 }
 
 impl Histories {
     /// Every history with its name.
-    pub fn all(&self) -> [(&'static str, &dyn History); 9] {
+    pub fn all(&self) -> [(&'static str, &dyn History); 10] {
         [
             ("register", &self.register),
             ("collections", &self.collections),
@@ -126,16 +134,18 @@ impl Histories {
             ("transfers", &self.transfers),
             ("revisions", &self.revisions),
             ("queues", &self.queues),
+            ("pipelines", &self.pipelines),
             ("once", &self.once),
         ]
     }
 
-    /// Appends a final read of every key in the transaction, transfer, revision, queue and `RAFT.ONCE` histories.
+    /// Appends a final read of every key in the transaction, transfer, revision, queue, pipeline and `RAFT.ONCE` histories.
     pub fn look_again(&mut self, client: &mut Client) -> Result<()> {
         look_at_each(&mut self.transactions, client, transactions::look)?;
         look_at_each(&mut self.transfers, client, transfers::look)?;
         look_at_each(&mut self.revisions, client, revisions::look)?;
         look_at_each(&mut self.queues, client, queues::look)?;
+        look_at_each(&mut self.pipelines, client, pipelines::look)?;
         look_at_each(&mut self.once, client, once::look)
     }
 }
@@ -157,6 +167,7 @@ pub struct Load {
     transfers: Vec<JoinHandle<ClientHistory<TransferOperation>>>,
     revisions: Vec<JoinHandle<ClientHistory<RevisionOperation>>>,
     queues: Vec<JoinHandle<ClientHistory<QueueOperation>>>,
+    pipelines: Vec<JoinHandle<ClientHistory<PipelineOperation>>>,
     once: Vec<JoinHandle<ClientHistory<OnceOperation>>>,
 }
 
@@ -176,6 +187,7 @@ impl Load {
             transfers: spawn(shared, 500, clients.transfers, transfers::run),
             revisions: spawn(shared, 600, clients.revisions, revisions::run),
             queues: spawn(shared, 800, clients.queues, queues::run),
+            pipelines: spawn(shared, 900, clients.pipelines, pipelines::run),
             once: spawn(shared, 700, clients.once, once::run),
         }
     }
@@ -192,6 +204,7 @@ impl Load {
             transfers: join(self.transfers)?,
             revisions: join(self.revisions)?,
             queues: join(self.queues)?,
+            pipelines: join(self.pipelines)?,
             once: join(self.once)?,
         })
     }
