@@ -232,12 +232,6 @@ pub trait Adapter: Send + Sync + 'static {
     /// [`Self::read`].
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome>;
 
-    /// The length of the string at a key; 0 if the key is missing or has another type. `None` if the string is long or
-    /// the lookup would be slow.
-    fn string_len(&self, _database: u8, _key: &[u8]) -> Option<u64> {
-        None
-    }
-
     /// Whether reads may wait for another process, in which case it pays to issue several concurrently.
     fn reads_wait(&self) -> bool {
         false

@@ -23,6 +23,7 @@ pub const WITH_FOUNDING: u16 = 8;
 /// A scope can say that its commands were deferred before.
 pub const WITH_KEPT_PLACES: u16 = 8;
 /// A scope can limit its replies to the memory that their node has reserved, and so can a forwarded read.
+/// Scopes can be chained, and the reads among them count.
 pub const WITH_RESERVED_REPLIES: u16 = 8;
 /// Scripts can iterate over tables with objects as keys, and are charged for all work inside Lua. A large Lua heap counts
 /// as memory of the command.

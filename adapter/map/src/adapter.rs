@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use adapter_api::byte_map::{ByteMap, Changes};
 use adapter_api::events::Listeners;
-use adapter_api::keyspace::Kind;
 use adapter_api::name_index::NameIndex;
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
 use adapter_api::{
@@ -244,12 +243,6 @@ impl Adapter for MapAdapter {
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
         self.read_all(&calls, now_ms).await
-    }
-
-    fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
-        let view = MapKeyspace::of(&*self.map).ok()?;
-        view.select(database);
-        Some(view.meta(key).ok()?.filter(|meta| meta.kind == Kind::String).map_or(0, |meta| meta.len))
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>> {

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use adapter_api::batch::Batch;
 use adapter_api::error::StorageError;
 use adapter_api::events::Listeners;
-use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Kind};
+use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
 use adapter_api::{
     Adapter, Applied, Backend, Health, Location, NoSettings, OpenContext, OpenError, Position, ReadCall,
@@ -107,15 +107,6 @@ impl Adapter for MemoryAdapter {
 
     fn listeners(&self) -> &Listeners {
         &self.listeners
-    }
-
-    fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
-        // Held while the view lives, as in `read`.
-        let state = self.state();
-        let view = state.keyspace.at(0);
-        view.select(database);
-        let string = view.meta(key).ok()?.filter(|meta| meta.kind == Kind::String);
-        Some(string.map_or(0, |meta| meta.len))
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {

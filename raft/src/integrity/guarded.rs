@@ -291,10 +291,6 @@ impl Adapter for Guarded {
         self.storage.unstage().await
     }
 
-    fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
-        self.storage.string_len(database, key)
-    }
-
     fn reads_wait(&self) -> bool {
         self.storage.reads_wait()
     }

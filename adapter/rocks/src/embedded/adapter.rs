@@ -25,7 +25,6 @@ use conf::Storage;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::embedded::checkpoint;
-use crate::embedded::cold;
 use crate::embedded::cold::hints::Hints;
 use crate::embedded::cold::lookahead::{Lookahead, Waiting};
 use crate::embedded::cold::readers::FOR_READS;
@@ -318,11 +317,6 @@ impl Adapter for EmbeddedAdapter {
 
     async fn unstage(&self) -> Result<(), StorageError> {
         blocking(|| self.lock_writer().drop_staging(&self.store()))
-    }
-
-    fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
-        let store = self.store.load();
-        View::light(&store, 0).on_miss(cold::STOP).of(database).string_len(key).ok()
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {

@@ -11,7 +11,7 @@
 use std::cell::{Cell, OnceCell};
 
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
+use adapter_api::keyspace::{Direction, Flow, Keyspace};
 use bytes::Bytes;
 use rocksdb::Snapshot;
 
@@ -38,8 +38,6 @@ use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::{RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
 
-/// The longest string whose length [`View::string_len`] reports, in bytes.
-const LONG_STRING: u64 = 256 * 1024;
 /// The work budget of a brief read. One unit is one scanned row.
 const BUDGET: u64 = 4096;
 /// The budget units charged for a row look-up.
@@ -229,14 +227,6 @@ impl<'s> View<'s> {
     pub(crate) fn of(self, database: u8) -> Self {
         self.select(database);
         self
-    }
-
-    /// The length of the string at a key, even if expired. Reads only the record.
-    pub(crate) fn string_len(&self, key: &[u8]) -> Outcome<u64> {
-        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
-        let record = self.source.get(Family::Meta, &meta_key(&self.name(key)?), decode)?.transpose()?;
-        let string = record.filter(|record| record.kind == Kind::String);
-        Some(string.map_or(0, |record| record.len)).filter(|len| *len <= LONG_STRING).ok_or(Stop::Pending)
     }
 
     /// Whether the command might succeed on [`View::short`].
@@ -455,18 +445,13 @@ impl Reader for StoreReader<'_> {
 
 #[cfg(test)]
 mod tests {
-    use adapter_api::keyspace::KeyspaceMut;
 
     use super::*;
-    use crate::embedded::tests::{around, commit, new_store, put_list};
+    use crate::embedded::tests::{around, new_store, put_list};
 
     #[test]
     fn a_brief_view_stops_beyond_its_limits() {
         let (_dir, store) = new_store();
-        for len in around(LONG_STRING) {
-            commit(&store, |txn| txn.string_write(b"s", len - 1, b"x"));
-            assert_eq!(View::light(&store, 0).string_len(b"s").ok(), (len <= LONG_STRING).then_some(len));
-        }
         for count in around(BUDGET) {
             put_list(&store, count as usize, 0);
             let read = View::light(&store, 0)
