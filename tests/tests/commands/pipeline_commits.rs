@@ -84,6 +84,30 @@ fn a_first_large_reply_needs_no_second_entry_and_a_larger_one_keeps_the_order() 
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
+fn a_long_read_runs_outside_the_log_and_sees_only_the_writes_before_it() {
+    // An idle node reserves 16 MiB for the first attempt.
+    let cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("limits.max_client_memory", "4GiB")]);
+    let mut client = cluster.client(both(&cluster)[1]);
+    let push = format!("RPUSH l{}", " a".repeat(1000));
+    client.pipeline(&[&*push; 99]);
+    for (write, read, expected, is_short) in [
+        ("RPUSH l b", "LPOS l b", ":99000", true),
+        (&*format!("{push};{push}"), "LPOS l c", "null", false),
+        ("RPUSH l c", "LPOS l c", ":101001", false),
+    ] {
+        let (replies, is_one) = in_one_entry(&mut client, &format!("{write};{read};LPUSH l c;LPOP l;"));
+        assert_eq!((&*shown(&replies[lines(write).len()..][..1]), is_one), (expected, is_short), "{read}");
+    }
+    for (length, is_short) in [(15 << 20, true), (17 << 20, false)] {
+        let text = format!("SETRANGE v {} x;GET v;DEL v;", length - 1);
+        let (replies, is_one) = in_one_entry(&mut client, &text);
+        assert_eq!((replies[1].bytes().map(<[u8]>::len), is_one), (Some(length), is_short));
+    }
+    cluster.assert_equal_digests();
+}
+
+#[test]
 fn the_commands_after_a_pop_that_blocks_run_once_after_it() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     for (index, pop) in both(&cluster).into_iter().flat_map(|index| {

@@ -4,11 +4,12 @@
 //! commands are *deferred*: every node skips them, and the client's node proposes them again. So is a command
 //! whose reply exceeds the memory that this node has reserved, after it has been rolled back. Whatever follows a
 //! deferred command in its pipeline is deferred too, and so is what follows a blocking command that has found nothing.
+//! A long read in a pipeline is *declined*: its client's node runs it outside the log, and then proposes the rest.
 
 use adapter_api::batch::Commands;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
-use adapter_api::usage::Usage;
+use adapter_api::usage::{self, Usage};
 use adapter_api::{Reply, version};
 
 use super::meter::{Budget, Metering, ReplyBudget, disk};
@@ -16,6 +17,11 @@ use super::{Handler, ReadBudget, Spec, attribution, blocking, legacy, resolve, s
 
 /// The reply to a deferred command. No command or script can return it.
 pub const DEFERRED: Reply = Reply::Push(Vec::new());
+
+/// Whether this is the reply to a declined read. No command or script can return it.
+pub fn is_declined(reply: &Reply) -> bool {
+    matches!(reply, Reply::Push(items) if matches!(items[..], [Reply::Null]))
+}
 
 /// The first deferred command among the replies of a pipeline. All later ones are deferred too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +66,18 @@ pub fn may_reply_at_length(spec: &Spec, args: &[&[u8]]) -> bool {
 /// An entry that has used more is full. Changing this needs a new cluster version.
 const FULL: Usage = Usage::new(32 << 20, 4_000_000, 32 << 20);
 
+/// A read in a pipeline that needs more is declined, because writes wait for it on every node. Changing this needs a new
+/// cluster version.
+const SHORT_READ_MEMORY: u64 = 16 << 20;
+const SHORT_READ_WORK: u64 = 100_000;
+
+/// Whether the command that a client has called is a read that never blocks. Scripts are not.
+fn is_plain_read(spec: &Spec, args: &[&[u8]]) -> bool {
+    let inner = attribution::called(args);
+    let spec = if inner.len() < args.len() { resolve(inner).unwrap_or(spec) } else { spec };
+    matches!(spec.handler, Handler::Read(_)) && !blocking::waits(spec, inner)
+}
+
 /// Whether an entry that has used this much takes no further costly command.
 pub(super) fn is_full(used: Usage, limits: Usage) -> bool {
     !used.is_within(FULL) || disk::is_notable(used.disk, limits.disk)
@@ -91,6 +109,8 @@ pub(super) struct EntryBudget {
     disk_limit: u64,
     has_flushed: bool,
     is_deferring: bool,
+    /// The running command is a read that is declined if it exceeds its limits.
+    may_decline: bool,
 }
 
 impl EntryBudget {
@@ -110,7 +130,14 @@ impl EntryBudget {
                 Turn::Required(&mut self.required)
             };
         }
-        let (scope, limits) = (commands.scope(), disk::limits_at(self.large_writes, commands.limits()));
+        let (scope, mut limits) = (commands.scope(), disk::limits_at(self.large_writes, commands.limits()));
+        self.may_decline = self.is_pipelined(commands)
+            && scope.is_some_and(|scope| scope.reply_limit.is_some())
+            && spec.is_some_and(|spec| is_plain_read(spec, args));
+        if self.may_decline {
+            limits.memory = limits.memory.min(SHORT_READ_MEMORY);
+            limits.work = limits.work.min(SHORT_READ_WORK);
+        }
         let is_transaction = scope.is_some_and(|scope| scope.is_transaction);
         if !commands.continues_scope() {
             self.end_unit();
@@ -149,11 +176,23 @@ impl EntryBudget {
             && commands.scope().is_some_and(|scope| scope.is_deferrable && !scope.is_transaction)
     }
 
-    /// Notes that the last command has returned null. If its client now blocks, the rest of the pipeline is deferred.
-    pub(super) fn note_null(&mut self, commands: &Commands<'_>, args: &[&[u8]]) {
-        let args = attribution::called(args);
-        self.is_deferring |=
-            self.is_pipelined(commands) && resolve(args).is_ok_and(|spec| blocking::waits(spec, args));
+    /// Defers the rest of the pipeline if the last command's client now blocks, or if that command is a read to decline.
+    #[inline]
+    pub(super) fn review(&mut self, commands: &Commands<'_>, args: &[&[u8]], reply: &mut Outcome<Reply>) {
+        match reply {
+            Ok(Reply::Null | Reply::NullArray) if !self.may_decline && self.is_pipelined(commands) => {
+                let args = attribution::called(args);
+                self.is_deferring |= resolve(args).is_ok_and(|spec| blocking::waits(spec, args));
+            }
+            Err(stop) if self.may_decline && usage::is_exceeded(stop) => {
+                // A reply that only lacks reserved memory gets another attempt.
+                let shortage = self.required.metered.as_ref().and_then(|budget| budget.replies.shortage());
+                if shortage.is_none_or(|bytes| bytes > SHORT_READ_MEMORY) {
+                    (*reply, self.is_deferring) = (Ok(Reply::Push(vec![Reply::Null])), true);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// The reply that replaces that of the last command, or those of its transaction, because a limit is exceeded. It is

@@ -71,7 +71,7 @@ fn run_commands(
         number += 1;
         let spec = resolve(&args);
         transaction.advance(keyspace, &commands, replies.len());
-        let reply = match budget.next(&commands, spec.as_ref().ok().copied(), &args) {
+        let mut reply = match budget.next(&commands, spec.as_ref().ok().copied(), &args) {
             _ if matches!(transaction, Transaction::Refused) => Ok(Reply::Null),
             Turn::Deferred => Ok(DEFERRED),
             Turn::Optional(_) if batch.is_silent() => continue,
@@ -83,9 +83,7 @@ fn run_commands(
                 reply
             }),
         };
-        if matches!(reply, Ok(Reply::Null | Reply::NullArray)) {
-            budget.note_null(&commands, &args);
-        }
+        budget.review(&commands, &args, &mut reply);
         match reply {
             Err(Stop::Storage(error)) => return Err(error),
             Err(Stop::Pending) if !keep_looking() => break,

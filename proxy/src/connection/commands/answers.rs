@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use adapter::Reply;
+use adapter::command::is_declined;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::group::{Call, Group, Step, Task};
@@ -89,8 +90,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             };
             answered = position + 1;
             let call = match &step.task {
-                // It is counted when it has finished waiting.
+                // These two are counted when they have finished.
                 Task::Blocking(..) if reply.is_some_and(is_null) => continue,
+                Task::Read(_) if reply.is_some_and(is_declined) => continue,
                 Task::Write(call) | Task::Blocking(call, _) | Task::Publish(call) => *call,
                 Task::Read(call) => Call { found: call.found, request: call.request },
                 Task::Exec(exec) => {
@@ -140,6 +142,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     Box::pin(self.await_handover(keys)).await;
                 }
                 return Ok(());
+            }
+            Task::Read(call) if is_declined(&reply) => {
+                self.socket.reservation = None;
+                return Ok(Box::pin(self.run_reads(&[call], requests)).await?);
             }
             Task::Read(call) => self.complete_read(&call, requests, &mut reply),
             Task::Write(call) | Task::Blocking(call, _) | Task::Publish(call) => {
