@@ -68,8 +68,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Runs one of the proxy's own commands, and adds its reply.
     pub(super) async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        if found.parent.is_none() && found.spec.name == "reset" {
-            self.caller.session.subscribed = None;
+        let session = &mut self.caller.session;
+        if found.parent.is_none() && found.spec.name == "reset" && session.subscribed.take().is_some() {
+            self.store.has_resubscribed = !session.is_sentinel;
         }
         // The command may change the protocol, and earlier pushes use the earlier one.
         self.socket.deliver_all(&self.caller);
