@@ -66,6 +66,8 @@ fn a_power_cut_leaves_some_pairs_of_an_hset_and_some_keys_of_an_mset() {
 #[test]
 fn kill_9_can_tear_an_hset_that_was_not_answered() {
     on_each_with(&[], &[], |mut server| {
+        // The server listens before it has created its files.
+        assert_eq!(server.raw().ask("PING"), "+PONG");
         let pairs: Vec<String> = (0..2000).map(|field| format!("field{field}")).collect();
         let (mut attempt, mut delay) = (0, Duration::from_millis(20));
         wait_for_some("some pairs of many", || {
