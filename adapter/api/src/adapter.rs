@@ -14,8 +14,9 @@ use crate::engine_stats::EngineStats;
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::import_source::ImportSource;
-use crate::keyspace::{DatabaseKey, Lookups};
+use crate::keyspace::{DatabaseKey, Keyspace, Lookups};
 use crate::position::{Applied, Digest, Position};
+use crate::shard::Ownership;
 use crate::snapshot::{Origin, Slice, SliceStart};
 
 /// Committed entries, to be applied in order and as a whole.
@@ -237,7 +238,13 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// Up to `limit` keys, from all databases, whose stored expiry time is due at `now_ms`.
+    /// The ownership record as of the last applied entry, if there is one. It is cheap, and only a hint: commands are
+    /// checked against the record of their own view.
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        None
+    }
+
+    /// Up to `limit` keys, from all databases, whose stored expiry time is due at `now_ms`. A shard lists only its own.
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError>;
 
     /// Makes most applied data durable concurrently with `apply`, so that the next [`Self::flush`] is fast.
@@ -399,9 +406,16 @@ pub trait Snapshot: Send {
         self.write(Origin::anywhere(), &mut PacedSink(pace)).map(drop)
     }
 
+    /// Calls `read` once with a keyspace of the content, whose clock is 0. Blocking.
+    fn read(&self, _read: &mut dyn FnMut(&dyn Keyspace)) -> Result<(), StorageError> {
+        Err(StorageError::Engine { what: "read a snapshot by key", reason: "it is not supported".to_owned() })
+    }
+
     /// Reads the digests of the keys from `from` on, as [`Slice::of`] does. Blocking.
-    fn slice(self: Box<Self>, _from: SliceStart) -> Result<Slice, StorageError> {
-        Err(StorageError::Engine { what: "compare its content", reason: "it is not supported".to_owned() })
+    fn slice(self: Box<Self>, from: SliceStart) -> Result<Slice, StorageError> {
+        let mut slice = Ok(Slice::default());
+        self.read(&mut |keyspace| slice = Slice::of(keyspace, from))?;
+        slice
     }
 }
 

@@ -32,6 +32,9 @@ pub enum Gap {
     /// The wall clock stepped, so every expiry maps to a different Unix time.
     #[error("the wall clocks have stepped, which moves all expiry times")]
     ClockStep,
+    /// Keys have appeared or disappeared with their slots.
+    #[error("slots have moved between shards")]
+    Resharded,
     /// No command repeats the change.
     #[error("a change cannot be expressed as commands")]
     Inexpressible,

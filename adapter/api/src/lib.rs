@@ -13,6 +13,7 @@
 //! | [`effects`] | changes as commands, for stock Redis and Valkey replicas |
 //! | [`effect_hash`] | a hash of each batch's changes, to compare replicas |
 //! | [`snapshot`] | the engine-neutral snapshot stream and the content digest |
+//! | [`shard`] | the slots that a shard owns |
 //! | [`usage`] | the resources that a command uses |
 //! | [`version`] | the cluster version that each feature needs |
 //! | [`slow_reads`] | the limit on concurrent slow reads |
@@ -37,6 +38,7 @@ pub mod keyspace;
 pub mod name_index;
 pub mod read_memory;
 pub mod reserved;
+pub mod shard;
 pub mod slow_reads;
 pub mod snapshot;
 pub mod usage;

@@ -56,3 +56,5 @@ pub const WITH_METERED_SOURCES: u16 = 8;
 pub const WITH_OWN_KEYS: u16 = 8;
 /// `DUMP` keeps a stream's idempotent producers and released entries, and marks values that servers pack differently.
 pub const WITH_WHOLE_STREAM_DUMPS: u16 = 8;
+/// A cluster can be a shard: the ownership record, and the steps that change it.
+pub const WITH_SHARDS: u16 = 8;

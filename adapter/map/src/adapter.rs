@@ -9,6 +9,7 @@ use std::time::Duration;
 use adapter_api::byte_map::{ByteMap, Changes};
 use adapter_api::events::Listeners;
 use adapter_api::name_index::NameIndex;
+use adapter_api::shard::Ownership;
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
 use adapter_api::{
     Adapter, Applied, DatabaseKey, Health, Keyspace, KeyspaceMut, OpenContext, OpenError, Position, ReadCall,
@@ -48,12 +49,13 @@ pub struct MapAdapter {
 struct Summary {
     applied: Applied,
     live_bytes: u64,
+    ownership: Option<Arc<Ownership>>,
 }
 
 impl Summary {
     fn of(keyspace: &MapKeyspace<'_>) -> Result<Self> {
         let live_bytes = keyspace.catalog.databases.values().map(|database| database.bytes).sum();
-        Ok(Self { applied: keyspace.applied()?, live_bytes })
+        Ok(Self { applied: keyspace.applied()?, live_bytes, ownership: keyspace.ownership()? })
     }
 }
 
@@ -245,8 +247,12 @@ impl Adapter for MapAdapter {
         self.read_all(&calls, now_ms).await
     }
 
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        lock(&self.committed).ownership.clone()
+    }
+
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>> {
-        self.with_view(|view| Ok(view.due_keys(now_ms, limit)?))
+        self.with_view(|view| Ok(command::shard::due_keys(&view, now_ms, limit)?))
     }
 
     async fn flush(&self) -> Result<Position> {

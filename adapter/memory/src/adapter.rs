@@ -7,6 +7,7 @@ use adapter_api::batch::Batch;
 use adapter_api::error::StorageError;
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+use adapter_api::shard::Ownership;
 use adapter_api::snapshot::{Digest, KeyspaceSnapshot, SnapshotReader, digest_keyspace, load_into};
 use adapter_api::{
     Adapter, Applied, Backend, Health, Location, NoSettings, OpenContext, OpenError, Position, ReadCall,
@@ -133,8 +134,12 @@ impl Adapter for MemoryAdapter {
         calls.iter().map(read).collect()
     }
 
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        self.state().keyspace.at(0).ownership().ok().flatten()
+    }
+
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
-        Ok(self.state().keyspace.due_keys(now_ms, limit)?)
+        Ok(command::shard::due_keys(&self.state().keyspace.at(0), now_ms, limit)?)
     }
 
     async fn flush(&self) -> Result<Position, StorageError> {

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use adapter::batch::{LongArgument, WholeUpload};
 use adapter::command::acl;
 use adapter::events::Listeners;
+use adapter::shard::Ownership;
 use adapter::snapshot::Digest;
 use adapter::{
     Adapter, Applied, Batch, ClusterAccess, CommandBuffer, DatabaseKey, DetachOptions, Detached, EngineStats,
@@ -239,6 +240,10 @@ impl Adapter for Guarded {
             facts.extend([Fact::text("state", "failed"), Fact::text("detail", self.health().detail)]);
         }
         facts
+    }
+
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        self.storage.ownership()
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use adapter::events::Listeners;
 use adapter::memory::MemoryAdapter;
+use adapter::shard::Ownership;
 use adapter::snapshot::Digest;
 use adapter::{
     Adapter, Applied, DatabaseKey, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
@@ -144,6 +145,10 @@ impl Adapter for Storage {
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
         self.memory.read_together(calls, now_ms).await
+    }
+
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        self.memory.ownership()
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {

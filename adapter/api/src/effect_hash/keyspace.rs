@@ -1,5 +1,7 @@
 //! A keyspace that passes every call on, and hashes the writes.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -12,6 +14,7 @@ use crate::keyspace::{
     FieldVisitor, Flow, Following, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor,
     Order, PairVisitor, Point, RecordVisitor, Replay, ScoreStart, ScoreVisitor,
 };
+use crate::shard::Ownership;
 use crate::usage::Measured;
 
 /// Adds each successful write to [`EventBuffer::hash`]. It is generic, so that it costs no second virtual call.
@@ -91,6 +94,7 @@ impl<K: KeyspaceMut> KeyspaceMut for Hashed<'_, K> {
         fn adopt_speculated(args: &[&[u8]]) -> Outcome<Option<Reply>>;
         fn copy_in_bulk(from: &[u8], database: u8, to: &[u8]) -> Outcome<bool>;
         fn note_following(following: Following) -> ();
+        fn note_ownership(ownership: Option<Arc<Ownership>>) -> ();
         fn set_replay(replay: Option<Replay>) -> ();
         fn mark() -> ();
         fn keep() -> ();

@@ -46,9 +46,11 @@ pub enum Replay {
     Now,
     /// [`Keyspace::now_ms`] is 0, so every absolute deadline is in the future.
     Epoch,
+    /// The write comes from another shard, where it ran at this time. What had expired then has expired for it.
+    At(u64),
 }
 
-/// The [`Replay`] in progress, with the log time. The storage's own clock is 0 meanwhile.
+/// The [`Replay`] in progress, with the log time. The storage's own clock decides what has expired meanwhile.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReplayClock(Option<(Replay, u64)>);
 
@@ -56,7 +58,11 @@ impl ReplayClock {
     /// Begins, changes or ends a replay on the storage's `clock`.
     pub fn set(&mut self, clock: &mut u64, replay: Option<Replay>) {
         let log_time = self.0.map_or(*clock, |(_, log_time)| log_time);
-        *clock = if replay.is_some() { 0 } else { log_time };
+        *clock = match replay {
+            None => log_time,
+            Some(Replay::Now | Replay::Epoch) => 0,
+            Some(Replay::At(time)) => time,
+        };
         self.0 = replay.map(|replay| (replay, log_time));
     }
 

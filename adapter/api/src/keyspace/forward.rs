@@ -36,6 +36,8 @@ macro_rules! forward_reads {
             fn fetch_all(key: &[u8]) -> Outcome<()>;
             fn is_loading() -> Outcome<bool>;
             fn following() -> Outcome<Following>;
+            fn ownership() -> Outcome<Option<std::sync::Arc<$crate::shard::Ownership>>>;
+            fn gate() -> Option<&$crate::shard::Gate>;
             fn key_count() -> Outcome<u64>;
             fn deadline_count() -> Outcome<u64>;
             fn visit_keys(from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;

@@ -39,6 +39,7 @@ pub mod ranks;
 pub mod size;
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 pub use following::{Following, Replay};
@@ -47,6 +48,7 @@ pub use order::Order;
 use crate::Reply;
 use crate::error::Outcome;
 use crate::events::{Class, EventBuffer};
+use crate::shard::{Gate, Ownership};
 use crate::usage::{self, Charge, Measured};
 
 /// A type of value.
@@ -174,7 +176,7 @@ impl Point {
 }
 
 /// An end of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum End {
     /// The element at index 0.
     Head,
@@ -355,6 +357,14 @@ pub trait Keyspace {
     /// Whether the content is a copy of another server's. Checked before every command. It is [`Following::No`] during a
     /// [`Replay`].
     fn following(&self) -> Outcome<Following>;
+    /// The ownership record that belongs to this content. Checked before every batch and every read.
+    fn ownership(&self) -> Outcome<Option<Arc<Ownership>>> {
+        Ok(Ownership::stored(self)?.map(Arc::new))
+    }
+    /// The gate that the running command is behind, on a shard. A storage does not implement it.
+    fn gate(&self) -> Option<&Gate> {
+        None
+    }
     /// The number of keys, including expired ones that have not been removed yet.
     fn key_count(&self) -> Outcome<u64>;
     /// How many keys have a deadline.
@@ -530,6 +540,8 @@ pub trait KeyspaceMut: Keyspace {
     /// Notifies a storage that caches [`Keyspace::following`] that the stored value has changed. Must not be called
     /// while a savepoint is set.
     fn note_following(&mut self, following: Following);
+    /// Notifies a storage that caches [`Keyspace::ownership`] that the stored record has changed. A rollback undoes it.
+    fn note_ownership(&mut self, _ownership: Option<Arc<Ownership>>) {}
     /// Begins or ends running the commands of the server that is followed.
     fn set_replay(&mut self, replay: Option<Replay>);
 

@@ -16,7 +16,7 @@ pub const SET_LISTPACK_ENTRIES: u64 = 128;
 pub const LISTPACK_VALUE: usize = 64;
 
 /// The iteration order of a whole hash or set. A collection only ever moves towards [`Order::Hash`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Order {
     /// By [`Point`](super::Point).
     #[default]

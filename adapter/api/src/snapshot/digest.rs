@@ -32,7 +32,7 @@ impl DigestBuilder {
     }
 
     /// A measure of the content so far that is the same on every storage: its bytes, and an overhead for each item.
-    pub(super) fn weight(&self) -> u64 {
+    pub fn weight(&self) -> u64 {
         self.weight
     }
 

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::{Digest, Origin, Slice, SliceStart, SnapshotWriter, walk};
+use super::{Digest, Origin, SnapshotWriter, walk};
 use crate::{Applied, Keyspace, Snapshot, StorageError};
 
 /// A [`Snapshot`] that reads its content through the keyspace primitives.
@@ -25,7 +25,8 @@ impl<K: Keyspace + Send> Snapshot for KeyspaceSnapshot<K> {
         writer.finish().map(|(_, digest)| digest)
     }
 
-    fn slice(self: Box<Self>, from: SliceStart) -> Result<Slice, StorageError> {
-        Slice::of(&self.keyspace, from)
+    fn read(&self, read: &mut dyn FnMut(&dyn Keyspace)) -> Result<(), StorageError> {
+        read(&self.keyspace);
+        Ok(())
     }
 }

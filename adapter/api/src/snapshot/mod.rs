@@ -42,7 +42,7 @@ pub use keyspace::KeyspaceSnapshot;
 pub use reader::{Item, SnapshotReader, read_header};
 pub use slice::{KeyDigest, MAX_NAME_BYTES, MAX_SLICE_KEYS, MAX_SLICE_WEIGHT, Slice, SliceStart};
 pub use survey::{Survey, survey};
-pub use transfer::{digest_keyspace, load_into, walk};
+pub use transfer::{digest_keyspace, load_into, walk, walk_key};
 pub use writer::{SnapshotWriter, with_header};
 
 pub use crate::position::Digest;

@@ -38,7 +38,8 @@ pub fn digest_keyspace(keyspace: &dyn Keyspace) -> Result<Digest, StorageError> 
     Ok(builder.digest())
 }
 
-pub(super) fn walk_key(
+/// Feeds one key of the selected database to a sink.
+pub fn walk_key(
     keyspace: &dyn Keyspace,
     key: &[u8],
     meta: &Meta,

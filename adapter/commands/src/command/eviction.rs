@@ -17,10 +17,10 @@ use adapter_api::keyspace::{
 use adapter_api::{RESERVED, Reply};
 use bytes::Bytes;
 
-use super::{Call, Flags, Group, Keys, Spec, adoption, in_database, text};
+use super::{Call, Flags, Group, Keys, Spec, adoption, in_database, shard, text};
 
 const SAMPLE: &str = "raft.sample";
-const EVICT: &str = "raft.evict";
+pub(super) const EVICT: &str = "raft.evict";
 /// The scan budget: keys visited per wanted candidate.
 const SCANNED_PER_KEY: usize = 16;
 /// Sampling stops once the key names total this many bytes.
@@ -104,7 +104,10 @@ fn evict(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let mut evicted = 0;
     for [key, revision] in pairs {
         let is_unchanged = |meta: Meta| itoa::Buffer::new().format(meta.revision).as_bytes() == *revision;
-        if keyspace.meta(key)?.is_some_and(is_unchanged) && keyspace.remove(key)? {
+        if shard::may_remove(keyspace, key)
+            && keyspace.meta(key)?.is_some_and(is_unchanged)
+            && keyspace.remove(key)?
+        {
             keyspace.notify(Class::Evicted, "evicted", key);
             keyspace.gathered().evicted();
             evicted += 1;

@@ -14,7 +14,7 @@ use super::effects::recorded;
 use super::entry_budget::{DEFERRED, EntryBudget, Turn};
 use super::random::SeededRng;
 use super::transaction::Transaction;
-use super::{Handler, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting};
+use super::{Handler, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting, shard};
 
 /// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
 /// error has changed nothing.
@@ -26,7 +26,9 @@ pub fn run_batch(
     batch: &Batch,
     keep_looking: impl Fn() -> bool,
 ) -> Result<Vec<Reply>, StorageError> {
-    let replies = recorded(keyspace, |keyspace| run_commands(keyspace, batch, keep_looking));
+    let replies = recorded(keyspace, |keyspace| {
+        shard::gate_batch(keyspace, batch, |keyspace| run_commands(keyspace, batch, keep_looking))
+    });
     if let Some(effects) = &mut keyspace.gathered().effects {
         effects.end_transaction();
     }
@@ -71,6 +73,11 @@ fn run_commands(
         number += 1;
         let spec = resolve(&args);
         transaction.advance(keyspace, &commands, replies.len());
+        if let Some(gate) = keyspace.gate()
+            && commands.earlier_in_transaction().is_none_or(|earlier| earlier == 0)
+        {
+            gate.begin_unit();
+        }
         let mut reply = match budget.next(&commands, spec.as_ref().ok().copied(), &args) {
             _ if matches!(transaction, Transaction::Refused) => Ok(Reply::Null),
             Turn::Deferred => Ok(DEFERRED),

@@ -153,11 +153,21 @@ pub(super) fn remove_swapped(keyspace: &mut dyn KeyspaceMut, databases: [u8; 2])
     if legacy::lacks_missing_key_watches(keyspace.cluster_version()) {
         return Ok(());
     }
+    remove_where(keyspace, |keyspace, database, key| {
+        let exists = |key| Ok(in_database(keyspace, database, || keyspace.meta(key))?.is_some());
+        if databases.contains(&database) { key.map_or(Ok(true), exists) } else { Ok(false) }
+    })
+}
+
+/// Removes the registrations that `is_void` selects by database and key. It gets no key if only the hash is known.
+pub(super) fn remove_where(
+    keyspace: &mut dyn KeyspaceMut,
+    is_void: impl Fn(&dyn Keyspace, u8, Option<&[u8]>) -> Outcome<bool>,
+) -> Outcome<()> {
     in_database_mut(keyspace, SHARED_STATE, |keyspace| {
         for (name, _) in oldest(keyspace, usize::MAX)? {
             if let [database, form, key @ ..] = &name[..]
-                && databases.contains(database)
-                && (*form == BY_HASH || in_database(keyspace, *database, || keyspace.meta(key))?.is_some())
+                && is_void(keyspace, *database, (*form != BY_HASH).then_some(key))?
             {
                 keyspace.zset_remove(REGISTRY, &name)?;
             }

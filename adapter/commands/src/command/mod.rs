@@ -48,6 +48,7 @@ pub mod selection;
 mod sentinel;
 pub mod server;
 mod set;
+pub mod shard;
 pub mod slot;
 pub mod spec;
 mod store;
@@ -126,6 +127,7 @@ pub(crate) static GROUPS: &[&[Spec]] = &[
     scripting::COMMANDS,
     attribution::COMMANDS,
     eviction::COMMANDS,
+    shard::COMMANDS,
 ];
 
 static BY_NAME: LazyLock<HashMap<&'static [u8], &'static Spec, BytesHash>> =
@@ -271,7 +273,10 @@ fn read_within(budget: &mut Budget, keyspace: &dyn Keyspace, spec: &Spec, call: 
     match spec.handler {
         Handler::Read(run) => {
             admit(keyspace, spec)?;
-            let reply = budget.read(keyspace, spec, run, call)?;
+            let reply = shard::gate_read(keyspace, |keyspace| {
+                shard::admit(keyspace, spec, call.args)?;
+                budget.read(keyspace, spec, run, call)
+            })?;
             // Loading may have started during the read.
             admit(keyspace, spec)?;
             Ok(reply)
@@ -379,8 +384,12 @@ fn run_resolved(
     }
     let admitted = room.of_command(spec).map_or(Ok(()), |budget| budget.admit(args));
     let reply = admitted.and_then(|()| run(keyspace, spec, args, seed, room));
-    let reply =
-        reply.inspect_err(|stop| room.of_command(spec).into_iter().for_each(|it| it.note_failure(stop)))?;
+    let reply = reply.inspect_err(|stop| {
+        // `RAFT.IF` is the only wrapper inside a transaction that uses keys itself.
+        let is_gated = spec.name == revision::IF && shard::is_refusal(stop);
+        let budget = if is_gated { room.metered.as_mut() } else { room.of_command(spec) };
+        budget.into_iter().for_each(|budget| budget.note_failure(stop));
+    })?;
     if matches!(spec.handler, Handler::Read(_)) && room.of_read(spec).is_none() {
         room.fill(reply.size())?;
     }
@@ -426,6 +435,7 @@ fn run(
 ) -> Outcome<Reply> {
     if !matches!(spec.handler, Handler::Front) {
         admit(keyspace, spec)?;
+        shard::admit(keyspace, spec, args)?;
     }
     match spec.handler {
         Handler::Read(run) => {

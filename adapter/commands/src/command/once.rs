@@ -21,7 +21,7 @@ use super::arg::{is, parse_i64};
 use super::wrappers;
 use super::{
     Call, Flags, Group, Handler, InnerCall, Keys, OUTSIDE_LOG, ReadBudget, Spec, follow, in_database_mut,
-    legacy, resolve, text,
+    legacy, resolve, shard, text,
 };
 use crate::command::random::SeededRng;
 
@@ -188,6 +188,7 @@ fn sequence(text: &[u8], version: u16) -> Outcome<u64> {
 /// An error that a script returns is `Ok`, because the script may have written before.
 fn is_rejection(outcome: &Outcome<Reply>) -> bool {
     matches!(outcome, Err(Stop::Error(text)) if text.starts_with("OOM ") || text.starts_with("LOADING ") || text == REPLY_EXCEEDED)
+        || outcome.as_ref().is_err_and(shard::is_refusal)
 }
 
 fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {

@@ -189,7 +189,7 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudg
     // The savepoint is here, so that a `RAFT.ONCE` around this command stores the refusal.
     keyspace.mark();
     let outcome = run_calls(keyspace, calls, call.seed, room);
-    if matches!(&outcome, Err(stop) if transaction::is_over_limit(stop)) {
+    if matches!(&outcome, Err(stop) if transaction::is_refused(stop)) {
         keyspace.undo();
     } else {
         keyspace.keep();

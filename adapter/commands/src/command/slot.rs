@@ -1,13 +1,11 @@
-//! Redis Cluster hash slots. All 16384 are served by one shard, but cluster-aware clients still route by slot.
+//! Redis Cluster hash slots. Cluster-aware clients route by slot, even if the cluster is not sharded.
 
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Flow, Keyspace, Point};
+pub use adapter_api::shard::SLOTS;
 
 use crate::command::{Call, arg};
-
-/// How many slots there are.
-pub const SLOTS: u16 = 16384;
 
 /// The internal command that counts or lists the keys of a slot.
 pub const SLOT_KEYS: &str = "raft.slot";

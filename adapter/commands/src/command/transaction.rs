@@ -1,4 +1,4 @@
-//! Rolls back a transaction in which a command exceeds a limit.
+//! Rolls back a transaction in which a command exceeds a limit, or uses a key that its shard refuses.
 //!
 //! Any other error leaves the remaining commands running, as in Redis. But Redis has no such limits, so no client expects
 //! the holes that they would leave.
@@ -10,18 +10,20 @@ use adapter_api::keyspace::KeyspaceMut;
 use adapter_api::usage;
 use script::Limit;
 
-use super::legacy;
+use super::{legacy, shard};
 
 /// The error of a transaction that was refused as a whole, given the replies to its commands.
 pub fn refusal(replies: &[Reply]) -> Option<&Reply> {
     replies.iter().find_map(|reply| if let Reply::Push(error) = reply { error.first() } else { None })
 }
 
-/// Whether a command has exceeded a limit of the meter, or a script one of its own.
-pub(super) fn is_over_limit(stop: &Stop) -> bool {
+/// Whether a command has exceeded a limit of the meter or a script one of its own, or the gate has refused it.
+pub(super) fn is_refused(stop: &Stop) -> bool {
     let is_of_script =
         |text: &str| [Limit::Instructions, Limit::Memory].iter().any(|it| text.starts_with(&it.to_string()));
-    usage::is_exceeded(stop) || matches!(stop, Stop::Error(text) if is_of_script(text))
+    usage::is_exceeded(stop)
+        || shard::is_refusal(stop)
+        || matches!(stop, Stop::Error(text) if is_of_script(text))
 }
 
 /// The transaction that the commands of a batch are in. `raft.exec` is a single command, and rolls itself back.

@@ -11,6 +11,7 @@ use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+use adapter_api::shard::Ownership;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
@@ -89,7 +90,7 @@ impl EmbeddedAdapter {
     fn open_with(dir: &Path, setup: Setup) -> Result<Self, OpenError> {
         let (data_dir, generation) = DataDir::open(dir, setup)?;
         let Generation { number, store } = generation;
-        install::load_following(&store)?;
+        install::load_shared_state(&store)?;
         let writer = Mutex::new(Writer::new(data_dir, number));
         let (store, writer) = (Arc::new(ArcSwap::new(store.share())), Arc::new(writer));
         let (sweeper, reclaimer) = (Sweeper::default(), Arc::<Reclaimer>::default());
@@ -351,9 +352,14 @@ impl Adapter for EmbeddedAdapter {
         Misses::default().load(&self.store(), &borrow_calls(calls)).await;
     }
 
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        self.store.load().ownership.get()
+    }
+
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
         let store = self.store.load_full();
-        let due = blocking(|| View::pinned(&store, now_ms, |view| view.due_keys(now_ms, limit)))?;
+        let due =
+            blocking(|| View::pinned(&store, now_ms, |view| command::shard::due_keys(&view, now_ms, limit)))?;
         if store.disk.is_slow() {
             // Loaded now, their removal does not hold up other writes on this node.
             let mut hints = Hints::default();

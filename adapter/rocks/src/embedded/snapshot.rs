@@ -4,8 +4,8 @@ use std::io::Write;
 use std::sync::Arc;
 
 use adapter_api::error::StorageError;
-use adapter_api::snapshot::{Digest, Origin, Slice, SliceStart, SnapshotWriter, digest_keyspace, walk};
-use adapter_api::{Applied, Position, Snapshot, blocking};
+use adapter_api::snapshot::{Digest, Origin, SnapshotWriter, digest_keyspace, walk};
+use adapter_api::{Applied, Keyspace, Position, Snapshot, blocking};
 
 use crate::embedded::db::shared_snapshot::SharedSnapshot;
 use crate::embedded::db::store::Store;
@@ -47,9 +47,10 @@ impl Snapshot for StoreSnapshot {
         &self.snapshot.state().applied
     }
 
-    /// A slice is not in the order of the store, so it reports no progress to the source of remote values.
-    fn slice(self: Box<Self>, from: SliceStart) -> Result<Slice, StorageError> {
-        blocking(|| Slice::of(&self.view(), from))
+    /// These reads are not in the order of the store, so they report no progress to the source of remote values.
+    fn read(&self, read: &mut dyn FnMut(&dyn Keyspace)) -> Result<(), StorageError> {
+        blocking(|| read(&self.view()));
+        Ok(())
     }
 
     fn write(

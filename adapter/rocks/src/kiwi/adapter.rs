@@ -16,6 +16,7 @@ use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::DatabaseKey;
+use adapter_api::shard::Ownership;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
@@ -404,6 +405,10 @@ impl Adapter for KiwiAdapter {
             let reply = Reply::from(stop);
             calls.iter().map(|_| reply.clone().into()).collect()
         })
+    }
+
+    fn ownership(&self) -> Option<Arc<Ownership>> {
+        self.index.ownership()
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {

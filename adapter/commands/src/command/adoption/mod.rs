@@ -40,7 +40,7 @@ pub const LOADING: Stop = Stop::text("LOADING Raft module is loading data");
 /// Why an adoption cannot begin.
 pub const HAS_DATA: &str = "the cluster is not empty, so it cannot adopt data; adopt it into a new cluster";
 
-const NAME: &str = "raft.adopt";
+pub(super) const NAME: &str = "raft.adopt";
 const NOT_EMPTY: Stop =
     Stop::text("ERR the cluster is not empty, so it cannot adopt data; FLUSHALL deletes its data");
 const ANOTHER: Stop = Stop::text("ERR another adoption has replaced this one");

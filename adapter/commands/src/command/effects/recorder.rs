@@ -3,6 +3,8 @@
 //! It must not change any result, because only some members run it. So a failure of its own reads becomes a
 //! [`Gap`], and it overrides every method that has a default.
 
+use std::sync::Arc;
+
 use adapter_api::Reply;
 use adapter_api::effects::{Effects, Gap, unix_ms};
 use adapter_api::error::Outcome;
@@ -15,6 +17,7 @@ use adapter_api::keyspace::{
     MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor, SHARED_STATE, ScoreStart,
     ScoreVisitor,
 };
+use adapter_api::shard::Ownership;
 use adapter_api::usage::Measured;
 use bytes::Bytes;
 
@@ -161,6 +164,7 @@ impl KeyspaceMut for Recorder<'_> {
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
         fn publish(channel: &[u8], message: &[u8], sharded: bool) -> ();
         fn note_following(following: Following) -> ();
+        fn note_ownership(ownership: Option<Arc<Ownership>>) -> ();
         fn keep() -> ();
         fn spill() -> Outcome<()>;
     }

@@ -35,7 +35,7 @@ use adapter_api::{Adapter, Reply};
 
 use super::{Flags, Group, Handler, Keys, Spec, acl, generic};
 
-const CHANGE: &str = "raft.source";
+pub(super) const CHANGE: &str = "raft.source";
 const READ: &str = "raft.sources";
 
 const READONLY: Stop = Stop::text("READONLY You can't write against a read only replica.");
@@ -76,6 +76,11 @@ pub async fn read(adapter: &dyn Adapter) -> Outcome<Option<State>> {
         Reply::Error(text) => Err(Stop::Error(text)),
         _ => Ok(None),
     }
+}
+
+/// Whether the cluster has a source or an unfinished import. [`SHARED_STATE`] must be selected.
+pub(super) fn is_copying(keyspace: &dyn Keyspace) -> Outcome<bool> {
+    Ok(import::is_unfinished(keyspace)? || State::read(keyspace)?.is_some())
 }
 
 /// Refuses reads and scripts of clients while the copy is incomplete.

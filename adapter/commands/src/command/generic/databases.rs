@@ -9,7 +9,7 @@ use adapter_api::keyspace::{
 use bytes::Bytes;
 
 use crate::command::arg::{self, is};
-use crate::command::{Call, in_database, text};
+use crate::command::{Call, in_database, shard, text};
 
 pub(super) const SAME_OBJECT: Stop = Stop::text("ERR source and destination objects are the same");
 const NO_SUCH_DATABASE: Stop = Stop::text("ERR DB index is out of range");
@@ -105,6 +105,7 @@ pub(super) fn flushdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let selected = keyspace.selected();
     let is_others = |size: &DatabaseSize| size.database != selected && size.database < MAX_DATABASES;
     if keyspace.database_sizes()?.iter().any(is_others) {
+        shard::before_flush(keyspace, Some(selected))?;
         keyspace.clear_database()?;
         return Ok(Reply::OK);
     }
@@ -118,6 +119,7 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
 }
 
 pub(crate) fn clear_client_databases(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
+    shard::before_flush(keyspace, None)?;
     let (own, selected) = (hidden_keys(keyspace)?, keyspace.selected());
     keyspace.clear()?;
     for own in own {

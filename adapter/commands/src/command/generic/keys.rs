@@ -5,7 +5,7 @@ use adapter_api::error::Outcome;
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, gather};
 
-use crate::command::{Call, text};
+use crate::command::{Call, shard, text};
 
 /// The maximum hash fields that one `raft.expire` removes, which bounds how long it delays other commands.
 const EXPIRED_FIELDS: u64 = 1024;
@@ -27,8 +27,8 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Re
 /// `raft.expire key [key ...]`: removes the listed keys that have expired, and up to `EXPIRED_FIELDS` expired fields of
 /// the others. Returns the number of keys and fields removed.
 pub(super) fn expire_due(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    let keys: Vec<_> = call.from(1).iter().filter(|key| shard::may_remove(keyspace, key)).collect();
     // Reads hide expired keys, so only `reap` detects them. `meta` prefetches the data that `reap` needs.
-    let keys = call.from(1);
     gather(keys.iter().map(|key| keyspace.meta(key)))?;
     let (mut removed, mut fields) = (0, 0);
     for key in keys {

@@ -36,7 +36,7 @@ pub(in crate::command) use names::find_own;
 pub use names::{OWN, shows_foreign_keys};
 pub use object::NO_LFU;
 pub(crate) use rdb::functions as function_payload;
-pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};
+pub(in crate::command) use sort::{sort_for_script, sort_prefixes, sort_ro_for_script};
 
 pub(in crate::command) use rdb::json::payload as json_payload;
 

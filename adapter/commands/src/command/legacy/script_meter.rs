@@ -3,6 +3,7 @@
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
@@ -13,6 +14,7 @@ use adapter_api::keyspace::{
     Flow, Following, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order,
     PairVisitor, Point, RecordVisitor, Replay, ScoreStart, ScoreVisitor,
 };
+use adapter_api::shard::{Gate, Ownership};
 use adapter_api::usage::Charge;
 use adapter_api::version::{WITH_CHEAP_FIELD_LOOKUP, WITH_RANKS, WITH_SINGLE_METER};
 use bytes::Bytes;
@@ -147,6 +149,7 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Metered<K> {
     forward! {
         fn clock_offset() -> Outcome<i64>;
         fn following() -> Outcome<Following>;
+        fn gate() -> Option<&Gate>;
         fn order(key: &[u8]) -> Outcome<Order>;
         fn charge(charge: Charge<'_>) -> Outcome<()>;
     }
@@ -343,6 +346,7 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Metered<K> {
 
     forward! { mut
         fn gathered() -> &mut EventBuffer;
+        fn note_ownership(ownership: Option<Arc<Ownership>>) -> ();
         fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
     }

@@ -11,7 +11,7 @@ use super::counters::Written;
 use super::writes::PAGE;
 use super::{Limited, Meter};
 use crate::command::{
-    Call, Flags, Group, ReadFn, Spec, WriteFn, arg, entry_budget, legacy, long, transaction,
+    Call, Flags, Group, ReadFn, Spec, WriteFn, arg, entry_budget, legacy, long, shard, transaction,
 };
 
 /// Each element costs work in proportion to its key's length, so a command with a longer key is always metered.
@@ -196,7 +196,7 @@ impl Budget {
 
     /// Notes the error of a command, which may make its transaction fail.
     pub(in crate::command) fn note_failure(&mut self, stop: &Stop) {
-        if self.is_transaction && transaction::is_over_limit(stop) {
+        if self.is_transaction && transaction::is_refused(stop) {
             self.refusal = Some(stop.clone());
         }
     }
@@ -314,7 +314,7 @@ impl Budget {
         let database = keyspace.selected();
         keyspace.mark();
         let reply = meter.end_call(run(&mut Limited::new(&mut *keyspace, &meter), call), true);
-        if meter.check().is_err() {
+        if meter.check().is_err() || reply.as_ref().is_err_and(shard::is_refusal) {
             keyspace.undo();
             keyspace.select(database);
             self.settle(meter, false);

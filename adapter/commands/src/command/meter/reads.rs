@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::ops::Deref;
+use std::sync::Arc;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::forward::forward;
@@ -10,6 +11,7 @@ use adapter_api::keyspace::{
     FieldVisitor, Flow, Following, KeyVisitor, Keyspace, MAX_STRING, MemberVisitor, Meta, NameVisitor, Order,
     PairVisitor, Point, RecordVisitor, ScoreStart, ScoreVisitor,
 };
+use adapter_api::shard::{Gate, Ownership};
 use adapter_api::usage::Charge;
 use bytes::Bytes;
 
@@ -122,6 +124,8 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
         fn cluster_version() -> u16;
         fn is_loading() -> Outcome<bool>;
         fn following() -> Outcome<Following>;
+        fn ownership() -> Outcome<Option<Arc<Ownership>>>;
+        fn gate() -> Option<&Gate>;
     }
 
     lookups! {

@@ -4,6 +4,7 @@
 //! find it yet, so a storage spills it to disk.
 
 use std::ops::{Deref, DerefMut, Range};
+use std::sync::Arc;
 
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
@@ -13,6 +14,7 @@ use adapter_api::keyspace::order::{HASH_LISTPACK_ENTRIES, LISTPACK_VALUE};
 use adapter_api::keyspace::{
     Direction, End, Flow, Following, Keyspace, KeyspaceMut, Kind, Meta, Order, Replay,
 };
+use adapter_api::shard::Ownership;
 use adapter_api::usage::{FEW_EDITS, MAX_SHIFT_BYTES, Measured};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -272,6 +274,7 @@ impl<K: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Limited<'_, K> {
         fn gathered() -> &mut EventBuffer;
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
         fn note_following(following: Following) -> ();
+        fn note_ownership(ownership: Option<Arc<Ownership>>) -> ();
         fn set_replay(replay: Option<Replay>) -> ();
         fn mark() -> ();
         fn keep() -> ();

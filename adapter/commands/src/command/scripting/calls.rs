@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use adapter_api::Stop;
 use adapter_api::events::Report;
 use bytes::Bytes;
 
 use crate::acl::{Called, Denied, User};
 use crate::command::Spec;
-use crate::command::dry_run;
+use crate::command::{dry_run, shard};
 
 /// Once a run has recorded this many argument bytes for `MONITOR`, further calls are only counted.
 const MAX_MONITOR_BYTES: usize = 8 << 20;
@@ -33,6 +34,8 @@ pub struct Calls {
     pub denials: Vec<Denial>,
     /// The ID of the calling client; 0 for none.
     pub client: u64,
+    /// Why a shard would refuse the run; `None` unless the observer is monitoring.
+    pub shard_error: Option<Stop>,
     /// The error of the last call, if it has failed.
     last_error: Option<String>,
     bytes: usize,
@@ -106,6 +109,13 @@ impl Calls {
     pub(super) fn end(&mut self, is_error: bool) {
         if !is_error {
             self.count_last_error();
+        }
+    }
+
+    /// Finds out whether a shard would refuse the run.
+    pub(super) fn check_slots(&mut self, flags: script::Flags, keys: &[&[u8]]) {
+        if self.shows {
+            self.shard_error = shard::script_error(flags, keys, &self.shown);
         }
     }
 

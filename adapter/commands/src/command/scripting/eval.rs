@@ -14,7 +14,7 @@ use super::worker::{Worker, with_worker};
 use super::{digest, evaluated, functions, scripts};
 use crate::command::legacy::{self, ScriptMeter};
 use crate::command::meter::{Budget, Meter};
-use crate::command::{Call, ReadBudget, resolve, text};
+use crate::command::{Call, ReadBudget, resolve, shard, text};
 
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
 const NEGATIVE_KEYS: Stop = Stop::text("ERR Number of keys can't be negative");
@@ -222,6 +222,7 @@ impl Executable {
         room: &mut ReadBudget,
     ) -> Outcome<Reply> {
         let flags = self.flags();
+        shard::admit_script(data.view(), flags.unwrap_or_default())?;
         let says_no_writes = flags.map(|flags| flags.no_writes);
         let allows_oom = flags.map(|flags| flags.allow_oom || flags.no_writes);
         if terms.is_full && allows_oom == Some(false) {
@@ -271,7 +272,9 @@ impl Executable {
                 Err(_) => meter.check().err(),
             });
             let result = match (result, failure, exceeded) {
-                (_, Some(failure), _) => Err(Stop::Storage(failure)),
+                // A script that lacks values may have used other keys than it will with them.
+                (_, Some(Stop::Error(_)), _) if is_pending => Err(Stop::Pending),
+                (_, Some(failure), _) => Err(failure),
                 (Err(Failed::NeedsRoom), ..) => Ok(None),
                 _ if is_pending => Err(Stop::Pending),
                 (Ok(_) | Err(Failed::Reply(_) | Failed::Aborted), _, Some(exceeded)) => Err(exceeded),
@@ -294,6 +297,7 @@ impl Executable {
             }
             if let (Ok(Some(reply)), Some(mut told)) = (&result, told) {
                 told.end(reply.is_error());
+                told.check_slots(flags.unwrap_or_default(), keys);
                 report(data, told);
             }
             // `RAFT.ONCE` must know that a script that was stopped at its first write had no effect.

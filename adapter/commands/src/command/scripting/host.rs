@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use adapter_api::Reply;
-use adapter_api::error::{Outcome, Stop, StorageError};
+use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_api::reserved::RESERVED;
@@ -20,7 +20,7 @@ use crate::command::generic::{sort_for_script, sort_ro_for_script};
 use crate::command::meter::{Limited, Meter};
 use crate::command::random::SeededRng;
 use crate::command::{
-    self, Call, Flags, Group, Handler, Spec, arg, generic, legacy, lookup, subscribers, text,
+    self, Call, Flags, Group, Handler, Spec, arg, generic, legacy, lookup, shard, subscribers, text,
 };
 
 const UNKNOWN: Stop = Stop::text("ERR Unknown Redis command called from script");
@@ -88,8 +88,8 @@ pub(super) struct Commands<'r, 'k> {
     /// Values must first be fetched from a remote storage. The script continues, to discover other missing values; it
     /// is then rolled back and run again.
     pub(super) is_pending: bool,
-    /// The storage error that aborted the script.
-    pub(super) failure: Option<StorageError>,
+    /// The storage error, or the refusal of a shard, that aborted the script.
+    pub(super) failure: Option<Stop>,
     pub(super) written: Written,
     pub(super) clock: Clock,
     /// The script's calls, if this node reports them.
@@ -171,7 +171,7 @@ impl<'r, 'k> Commands<'r, 'k> {
             }
             user.may_sort_in_log(spec, args, self.terms.version)?;
         }
-        Ok(())
+        shard::admit_call(self.data.view(), spec, args)
     }
 
     /// Rejects a write that the script may not make now.
@@ -319,15 +319,15 @@ impl Host for Commands<'_, '_> {
             Ok(reply) => Ok(reply),
             // A call may have been stopped halfway, so the script must not catch this error.
             Err(stop) if usage::is_exceeded(&stop) => Err(Aborted),
-            Err(Stop::Error(text)) => Ok(Reply::Error(text)),
+            Err(stop) if matches!(stop, Stop::Storage(_)) || shard::is_refusal(&stop) => {
+                self.failure = Some(stop);
+                Err(Aborted)
+            }
             Err(Stop::Pending) => {
                 self.is_pending = true;
                 Ok(Reply::Null)
             }
-            Err(Stop::Storage(error)) => {
-                self.failure = Some(error);
-                Err(Aborted)
-            }
+            Err(stop) => Ok(stop.into()),
         }
     }
 

@@ -179,12 +179,12 @@ pub(in crate::command) struct Consumer {
 }
 
 impl Consumer {
-    pub(super) fn decode(stored: &[u8]) -> Outcome<Self> {
+    pub(in crate::command) fn decode(stored: &[u8]) -> Outcome<Self> {
         let [number, seen, active, pending] = unpack(stored)?;
         Ok(Self { number, seen, active: Some(active).filter(|active| *active != NONE), pending })
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(in crate::command) fn encode(&self) -> Vec<u8> {
         pack([self.number, self.seen, self.active.unwrap_or(NONE), self.pending])
     }
 }
@@ -223,12 +223,12 @@ impl Pending {
         count.saturating_add(1).min(most)
     }
 
-    pub(super) fn decode(stored: &[u8]) -> Outcome<Self> {
+    pub(in crate::command) fn decode(stored: &[u8]) -> Outcome<Self> {
         let [consumer, delivered, count] = unpack(stored)?;
         Ok(Self { consumer, delivered, count })
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(in crate::command) fn encode(&self) -> Vec<u8> {
         pack([self.consumer, self.delivered, self.count])
     }
 

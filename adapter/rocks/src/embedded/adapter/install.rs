@@ -2,14 +2,17 @@
 
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::following;
+use adapter_api::shard::Ownership;
 use adapter_api::snapshot::{SnapshotReader, Version, load_into};
 use adapter_api::{Applied, failpoint};
 
 use super::EmbeddedAdapter;
 use crate::embedded::data_dir::Generation;
+use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::txn::Txn;
@@ -41,7 +44,7 @@ impl EmbeddedAdapter {
         let mut writer = self.lock_writer();
         let next = writer.data_dir.restore_next(writer.generation, checkpoint);
         let next = next.map_err(OpenError::during("install a snapshot"))?;
-        load_following(&next.store)?;
+        load_shared_state(&next.store)?;
         self.switch_to(&mut writer, next)
     }
 
@@ -60,10 +63,12 @@ impl EmbeddedAdapter {
     }
 }
 
-/// Reads whether the content of a store that has just been opened follows another server.
-pub(super) fn load_following(store: &Store) -> Result<(), StorageError> {
+/// Caches the shared state that every command checks, for a store that has just been opened.
+pub(super) fn load_shared_state(store: &Store) -> Result<(), StorageError> {
     let following = following::stored(&View::short(store, 0, ViewBudget::Unhurried))?;
     store.set_following(following);
+    let ownership = Ownership::stored(&View::short(store, 0, ViewBudget::Unhurried))?.map(Arc::new);
+    store.set_state(State { ownership, ..store.state() });
     Ok(())
 }
 
@@ -78,6 +83,7 @@ fn fill(store: &Store, stream: impl Read) -> Result<(), StorageError> {
     load_into(&mut txn, &mut reader)?;
     failpoint::reached("install-loaded");
     txn.source.following = following::stored(&txn)?;
+    txn.source.state.ownership = Ownership::stored(&txn)?.map(Arc::new);
     txn.advance(applied.now_ms);
     txn.commit(applied.position)?;
     store.flush()

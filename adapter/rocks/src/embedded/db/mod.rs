@@ -20,6 +20,7 @@
 //! | [`scan`], [`merge`] | finding and scanning rows through memory and RocksDB |
 //! | [`multi_get`] | look-ups of many rows in key order |
 //! | [`scan_cache`] | copies of the ranges that are scanned repeatedly |
+//! | [`ownership`] | the ownership record, for reads that take no lock |
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`compaction`] | size estimates and manual compaction |
 //! | [`verify`] | reading all files, to detect corruption |
@@ -43,6 +44,7 @@ mod merge;
 pub(crate) mod multi_get;
 pub(crate) mod names;
 pub(crate) mod options;
+mod ownership;
 pub(crate) mod record;
 mod record_cache;
 mod records;

@@ -1,5 +1,8 @@
 //! The state record, written with every commit: position, clock, and counts.
 
+use std::sync::Arc;
+
+use adapter_api::shard::Ownership;
 use adapter_api::{Applied, Position};
 use bytes::Bytes;
 
@@ -28,6 +31,8 @@ pub(crate) struct State {
     /// The sum of the [weights](crate::embedded::db::record::Record::weight) of all keys; meaningful once the store is
     /// extended. Older content counts with the size that it had on disk then.
     pub(crate) live_bytes: u64,
+    /// A copy of the ownership record, which is stored as content and not here.
+    pub(crate) ownership: Option<Arc<Ownership>>,
 }
 
 impl State {
@@ -59,7 +64,14 @@ impl State {
             older => (false, legacy::decode_databases(older, &mut rest)?, 0),
         };
         let position = Position { index, mark: Bytes::copy_from_slice(rest) };
-        Some(Self { applied: Applied { position, now_ms }, next_version, databases, is_extended, live_bytes })
+        Some(Self {
+            applied: Applied { position, now_ms },
+            next_version,
+            databases,
+            is_extended,
+            live_bytes,
+            ownership: None,
+        })
     }
 
     pub(crate) fn format(bytes: &[u8]) -> Option<u32> {

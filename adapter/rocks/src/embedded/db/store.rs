@@ -25,6 +25,7 @@ use crate::embedded::db::chores::MaintenanceQueue;
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::options;
+use crate::embedded::db::ownership::CommittedOwnership;
 use crate::embedded::db::record_cache::RecordCache;
 use crate::embedded::db::removal::Removal;
 use crate::embedded::db::row_cache::RowCache;
@@ -68,7 +69,8 @@ pub(crate) struct Store {
     following: AtomicU8,
     /// Whether every database's id equals its number.
     own_ids: AtomicBool,
-    /// Counts the commits that may have changed a database's id.
+    pub(crate) ownership: CommittedOwnership,
+    /// Counts the commits that may have changed a database's id, or the ownership record.
     id_changes: AtomicU64,
     /// Runs become visible under this lock. Lock order: `commits` before `writing` before `records`.
     pub(super) commits: parking_lot::RwLock<()>,
@@ -219,6 +221,7 @@ impl Store {
             loading: AtomicBool::new(false),
             following: AtomicU8::new(Following::No as u8),
             own_ids: AtomicBool::new(true),
+            ownership: CommittedOwnership::default(),
             id_changes: AtomicU64::new(0),
             commits: parking_lot::RwLock::default(),
             records: RwLock::new(RecordCache::new(memory / 2)),
@@ -279,6 +282,7 @@ impl Store {
     pub(crate) fn set_state(&self, state: State) {
         self.now_ms.store(state.applied.now_ms, Ordering::Release);
         self.own_ids.store(state.databases.has_own_ids(), Ordering::Release);
+        self.ownership.set(state.ownership.as_ref());
         *self.state.lock() = state;
     }
 
@@ -311,9 +315,10 @@ impl Store {
         self.id_changes.load(Ordering::Acquire)
     }
 
-    /// Called before a commit of `state`. Invalidates lock-free look-ups if database ids may change.
+    /// Called before a commit of `state`. Invalidates lock-free look-ups if database ids or the ownership may change.
     pub(super) fn announce(&self, state: &State) {
-        if !self.has_own_ids() || !state.databases.has_own_ids() {
+        let changes_ownership = self.ownership.announce(state.ownership.as_ref());
+        if changes_ownership || !self.has_own_ids() || !state.databases.has_own_ids() {
             self.id_changes.fetch_add(1, Ordering::AcqRel);
         }
     }

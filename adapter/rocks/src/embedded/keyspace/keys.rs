@@ -1,6 +1,8 @@
 //! [`KeyspaceMut`] for a run: whole keys here, contents in [`super::strings`], [`super::fields`],
 //! [`super::collections`], [`super::lists`] and [`super::streams`].
 
+use std::sync::Arc;
+
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::{Before, Class, EventBuffer};
@@ -8,6 +10,7 @@ use adapter_api::keyspace::following::{Following, Replay};
 use adapter_api::keyspace::{
     CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MAX_DATABASES, Order, Point,
 };
+use adapter_api::shard::Ownership;
 use adapter_api::usage::Measured;
 use bytes::Bytes;
 
@@ -262,6 +265,10 @@ impl KeyspaceMut for Txn<'_> {
 
     fn note_following(&mut self, following: Following) {
         self.source.following = following;
+    }
+
+    fn note_ownership(&mut self, ownership: Option<Arc<Ownership>>) {
+        self.source.state.ownership = ownership;
     }
 
     fn set_replay(&mut self, replay: Option<Replay>) {

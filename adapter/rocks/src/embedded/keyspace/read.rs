@@ -1,5 +1,7 @@
 //! [`Keyspace`] over any [`Reader`].
 
+use std::sync::Arc;
+
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::following::Following;
 use adapter_api::keyspace::ranks::{rank_by_walk, select_by_walk};
@@ -10,6 +12,7 @@ use adapter_api::keyspace::{
     ScoreStart, ScoreVisitor, stored_clock_offset,
 };
 use adapter_api::name_index::{Search, StoredKeys};
+use adapter_api::shard::Ownership;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
@@ -32,6 +35,10 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
 
     fn following(&self) -> Outcome<Following> {
         Ok(if self.hold.is_on() { Following::No } else { self.source.following() })
+    }
+
+    fn ownership(&self) -> Outcome<Option<Arc<Ownership>>> {
+        self.source.ownership()
     }
 
     fn cluster_version(&self) -> u16 {

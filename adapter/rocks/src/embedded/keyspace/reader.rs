@@ -1,8 +1,11 @@
 //! The low-level read interface: point look-ups and ordered scans.
 
+use std::sync::Arc;
+
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::following::Following;
 use adapter_api::keyspace::{Direction, Flow};
+use adapter_api::shard::Ownership;
 use bytes::Bytes;
 
 use crate::embedded::db::key_range::KeyRange;
@@ -68,6 +71,9 @@ pub(crate) trait Reader {
     fn following(&self) -> Following {
         self.store().following()
     }
+
+    /// The ownership record that belongs to these rows.
+    fn ownership(&self) -> Outcome<Option<Arc<Ownership>>>;
 
     /// Where remote values come from; none if all values are inline.
     fn remote(&self) -> Option<&dyn RemoteValues>;

@@ -9,9 +9,11 @@
 //! known in advance drains the buffer first.
 
 use std::cell::{Cell, OnceCell};
+use std::sync::Arc;
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Direction, Flow, Keyspace};
+use adapter_api::shard::Ownership;
 use bytes::Bytes;
 use rocksdb::Snapshot;
 
@@ -116,7 +118,7 @@ impl<'s> View<'s> {
             None => Isolation::SingleLookup {
                 id_changes: store.id_changes(),
                 // With remapped databases, resolving the id already counts as the one look-up.
-                used: Cell::new(!store.has_own_ids()),
+                used: Cell::new(!store.has_own_ids() || store.ownership.is_changing()),
             },
         };
         Self::isolated(store, now_ms, ViewBudget::Brief, isolation)
@@ -409,6 +411,16 @@ impl Reader for StoreReader<'_> {
 
     fn is_walk(&self) -> bool {
         matches!(self.isolation, Isolation::Walk(_))
+    }
+
+    fn ownership(&self) -> Outcome<Option<Arc<Ownership>>> {
+        match &self.isolation {
+            // A single look-up is void if a commit replaces the record meanwhile.
+            Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => {
+                Ok(self.store.ownership.get())
+            }
+            _ => Ok(self.snapshot()?.and_then(|(_, state)| state.ownership.clone())),
+        }
     }
 
     fn is_loading(&self) -> bool {

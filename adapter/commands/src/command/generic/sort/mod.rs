@@ -20,6 +20,7 @@ use bytes::Bytes;
 pub(super) use options::find_keys;
 
 use self::options::Options;
+use self::pattern::Pattern;
 use crate::command::{Call, meter, store, text};
 
 const NOT_A_SCORE: Stop = Stop::text("ERR One or more scores can't be converted into double");
@@ -27,6 +28,17 @@ const NOT_A_SCORE: Stop = Stop::text("ERR One or more scores can't be converted 
 /// `SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE destination]`
 pub(super) fn sort(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     run(keyspace, call, Options::parse(call.from(2), true)?)
+}
+
+/// For each pattern among valid options that names keys: its option, and the text before its `*`.
+pub(in crate::command) fn sort_prefixes<'a>(options: &[&'a [u8]]) -> Vec<(&'static str, &'a [u8])> {
+    let Ok(Options { by, get, .. }) = Options::parse(options, true) else { return Vec::new() };
+    let patterns = by.into_iter().map(|by| ("BY", by)).chain(get.into_iter().map(|get| ("GET", get)));
+    let prefix = |(option, pattern)| match pattern {
+        Pattern::Key { before, .. } => Some((option, before)),
+        Pattern::Element | Pattern::Fixed => None,
+    };
+    patterns.filter_map(prefix).collect()
 }
 
 /// SORT as a script calls it: the result must not depend on the order of a set in memory.

@@ -3,6 +3,10 @@
 //! Content under versions allocated after the savepoint is discarded wholesale, from RocksDB too if it was spilled. For
 //! every other key, an undo log keeps the effect that was pending before the change.
 
+use std::sync::Arc;
+
+use adapter_api::shard::Ownership;
+
 use super::Overlay;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::effects::Effect;
@@ -17,6 +21,7 @@ pub(super) struct Savepoint {
     next_version: u64,
     databases: Databases,
     live_bytes: u64,
+    ownership: Option<Arc<Ownership>>,
     offered: StagedArguments,
     cleared: bool,
     loading: bool,
@@ -75,6 +80,7 @@ impl Overlay<'_> {
             next_version: self.state.next_version,
             databases: self.state.databases.clone(),
             live_bytes: self.state.live_bytes,
+            ownership: self.state.ownership.clone(),
             offered: self.offered.clone(),
             cleared: self.cleared,
             loading: self.loading,
@@ -130,6 +136,6 @@ impl Overlay<'_> {
         }
         (self.state.databases, self.state.live_bytes) = (mark.databases, mark.live_bytes);
         (self.offered, self.cleared, self.loading) = (mark.offered, mark.cleared, mark.loading);
-        self.bytes = mark.bytes;
+        (self.bytes, self.state.ownership) = (mark.bytes, mark.ownership);
     }
 }

@@ -1,8 +1,11 @@
 //! Reading through a run's effects.
 
+use std::sync::Arc;
+
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::following::Following;
 use adapter_api::keyspace::{Direction, Flow};
+use adapter_api::shard::Ownership;
 
 use super::{Overlay, Spill};
 use crate::embedded::db::key_range::KeyRange;
@@ -145,6 +148,10 @@ impl Reader for Overlay<'_> {
 
     fn following(&self) -> Following {
         self.following
+    }
+
+    fn ownership(&self) -> Outcome<Option<Arc<Ownership>>> {
+        Ok(self.state.ownership.clone())
     }
 
     fn is_loading(&self) -> bool {

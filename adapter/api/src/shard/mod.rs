@@ -1,0 +1,23 @@
+//! The slots that a shard owns. A shard is one Raft group, and its log is the only authority for its own slots.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `slots` | a set of slots |
+//! | `map` | the owner of every slot, as far as a shard knows |
+//! | `ownership` | the record in the shared state, with the move in progress |
+//! | `gate` | decides whether a command may use a slot |
+//!
+//! `command::shard` changes the record, and puts every command behind the gate. The stored types are encoded with
+//! postcard, so the order of their fields and variants is fixed.
+
+mod gate;
+mod map;
+mod ownership;
+mod slots;
+
+pub use gate::{CROSS_SLOT, Gate, MOVING, Reach, is_refusal};
+pub use map::{Shard, ShardId, SlotMap};
+pub use ownership::{
+    Counts, Cursor, Handover, Move, MoveId, Ownership, Progress, Receipt, Stage, State, Verified,
+};
+pub use slots::{InvalidSlots, SLOTS, Slots};
