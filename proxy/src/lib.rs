@@ -16,6 +16,7 @@
 //! | [`tracking`] | client-side caching |
 //! | [`eviction`] | the data limit, and removing keys to stay below it |
 //! | [`cluster`] | the proxy as a member: requests from other proxies, replicated state, adoption |
+//! | [`sharding`] | the cluster as a shard: its command, its status, and the check before enabling it |
 //! | [`follow`] | `REPLICAOF`: following a Redis or Valkey server |
 //! | [`replicas`] | stock Redis and Valkey servers that replicate this node |
 //! | [`backup`] | scheduled backups, the log archive and encryption |
@@ -53,6 +54,7 @@ mod resources;
 pub mod resp;
 mod server;
 mod session;
+mod sharding;
 mod shared;
 mod stats;
 mod telemetry;

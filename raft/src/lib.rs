@@ -39,6 +39,7 @@
 //! | | [`consensus`] | submits an entry to the local openraft, or forwards it to the leader |
 //! | | [`membership`] | membership changes and leadership transfer |
 //! | | [`replica`] | the handles that the parts of a running member share |
+//! | | [`shard`] | moves slots to other clusters, and serves their requests |
 //! | Repair | [`start_error`] | why a node cannot start |
 //! | | [`enrollment`] | how a node entered its cluster |
 //! | | [`repair`] | the remedy for each kind of lost, outdated, corrupt or diverged data |
@@ -87,6 +88,7 @@ mod replication;
 mod report;
 pub mod restore;
 mod server;
+pub mod shard;
 mod snapshot;
 mod standalone;
 mod start_error;

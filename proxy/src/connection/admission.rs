@@ -28,6 +28,11 @@ const NO_AUTH: Stop = Stop::text("NOAUTH Authentication required.");
 pub(super) fn check(caller: &Caller, args: &[&[u8]], stale_users: Option<&Stop>) -> Outcome<Found> {
     let found = find(args)?;
     check_caller(caller, &found, args)?;
+    if caller.shared.shard_checks.is_on() {
+        let (spec, args) = innermost(found.spec, args).unwrap_or((found.spec, args));
+        let error = command::shard::slot_of(spec, args).err();
+        caller.shared.shard_checks.note(spec.name, Some(caller.client.address), error.as_ref());
+    }
     // The proxy's own commands still run, so that a node without a majority can be administered.
     if let Some(stop) = stale_users
         && (found.spec.name == READ || !matches!(found.spec.handler, Handler::Front))

@@ -213,8 +213,9 @@ impl Eviction {
 
     fn record(&self, hashes: &[u8]) {
         if !hashes.is_empty() && self.tracks_usage.load(Relaxed) {
-            let index = self.handle.adapter().applied().position.index;
-            self.usage().record(hashes, index);
+            let (index, ownership) =
+                (self.handle.adapter().applied().position.index, self.handle.adapter().ownership());
+            self.usage().record(hashes, ownership.map_or(index, |record| record.revision(index)));
         }
     }
 

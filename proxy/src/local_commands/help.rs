@@ -304,7 +304,7 @@ pub(super) fn raft() -> Reply {
 }
 
 /// The commands whose names begin with `prefix`, with their summaries.
-pub(super) fn from_table(title: &str, prefix: &str) -> Reply {
+pub(crate) fn from_table(title: &str, prefix: &str) -> Reply {
     let mut lines = vec![title.to_owned()];
     let ours =
         command::all().filter(|spec| spec.name.starts_with(prefix) && !spec.flags.has(Flags::INTERNAL));

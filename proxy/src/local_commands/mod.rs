@@ -16,13 +16,13 @@ mod context;
 pub(crate) mod databases;
 mod diagnostics;
 mod handshake;
-mod help;
+pub(crate) mod help;
 pub(crate) mod in_log;
 pub(crate) mod info;
 mod login;
 mod migrate;
 mod modules;
-mod nodes;
+pub(crate) mod nodes;
 pub(crate) mod parameters;
 mod pause;
 mod pubsub;
@@ -43,6 +43,7 @@ use crate::clients::Directive;
 use crate::resp::Protocol;
 use crate::resp::lookup::Found;
 use crate::session::{Session, Watched};
+use crate::sharding;
 use crate::users::protection;
 
 /// After `MULTI`, the connection handles `EXEC` before it reaches this module.
@@ -106,6 +107,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("raft.help", _) => Ok(help::raft()),
         ("raft.cluster", true) => cluster::run(context, found.spec.name, args).await,
         ("raft.node", true) => nodes::run(context, found.spec.name, args).await,
+        ("raft.shard", true) => sharding::command::run(context, found.spec.name, args).await,
         ("raft.transfer_leader", _) => nodes::transfer(context, args).await,
         ("raft.status", _) => cluster::status(context, &args[1..]).await,
         ("raft.backend", _) => Ok(cluster::backend(context)),
@@ -153,6 +155,7 @@ const NON_MUTATING_ADMIN: &[(&str, &str)] = &[
     ("latency", "latest"),
     ("latency", "reset"),
     ("module", "list"),
+    ("raft.shard", "check"),
     ("raft.snapshot", "begin"),
     ("raft.snapshot", "create"),
     ("raft.snapshot", "end"),
@@ -193,6 +196,7 @@ const ADMINISTRATION: &[&str] = &[
     "raft.digest",
     "raft.help",
     "raft.node",
+    "raft.shard",
     "raft.snapshot",
     "raft.status",
     "raft.transfer_leader",

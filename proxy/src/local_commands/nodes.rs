@@ -172,7 +172,7 @@ pub(super) fn seed(given: &[u8]) -> Outcome<String> {
 }
 
 /// `host:port`.
-pub(super) fn address(given: &[u8]) -> Outcome<String> {
+pub(crate) fn address(given: &[u8]) -> Outcome<String> {
     let given = std::str::from_utf8(given).ok().and_then(|given| conf::value::host_port(given).ok());
     given.ok_or(Stop::text("ERR invalid node address"))
 }

@@ -15,6 +15,7 @@ use crate::pubsub::Subscribed;
 use crate::replicas::handshake::Handshake;
 use crate::resp::Protocol;
 use crate::session::transaction::Transaction;
+use crate::sharding::check::Check;
 use crate::tracking::Tracker;
 use crate::users::{Credentials, SessionUser, Users};
 
@@ -48,6 +49,8 @@ pub(crate) struct Session {
     pub(crate) closing: bool,
     /// The backups that this connection started. They are released when it closes.
     pub(crate) snapshots: Vec<Hold>,
+    /// `RAFT.SHARD CHECK START`.
+    pub(crate) shard_check: Option<Check>,
     /// The state of the client's replication handshake.
     pub(crate) handshake: Option<Box<Handshake>>,
     /// The consistency level of the client's reads.
@@ -103,6 +106,7 @@ impl Session {
             is_in_process: false,
             closing: false,
             snapshots: Vec::new(),
+            shard_check: None,
             handshake: None,
             consistency: config.default_consistency(),
             has_chosen_consistency: false,

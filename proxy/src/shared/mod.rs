@@ -30,6 +30,7 @@ use crate::pubsub::PubSub;
 use crate::pubsub::storage_events::StorageEvents;
 use crate::replicas::Replicas;
 use crate::server::stalls::Stalls;
+use crate::sharding::check::Checks;
 use crate::stats::Stats;
 use crate::stats::monitors::Monitors;
 use crate::stats::slow_log::SlowLog;
@@ -89,6 +90,8 @@ pub(crate) struct Shared {
     /// `MONITOR`.
     pub(crate) monitors: Arc<Monitors>,
 
+    /// `RAFT.SHARD CHECK`.
+    pub(crate) shard_checks: Arc<Checks>,
     /// Whether the process was just paused.
     pub(crate) stalls: Stalls,
     /// The resident memory when the server was created.
@@ -132,6 +135,7 @@ impl Shared {
             latency: Arc::clone(&registry.latency),
             slow_log: SlowLog::default(),
             monitors: Arc::default(),
+            shard_checks: Arc::default(),
             stalls: Stalls::default(),
             startup_bytes: metrics::resident_bytes(),
             started: Instant::now(),

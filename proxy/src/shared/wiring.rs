@@ -55,6 +55,7 @@ pub(super) fn observe_scripts(shared: &Shared) {
     scripting::calls::observe(Arc::new(ScriptCalls {
         stats: Arc::clone(&shared.stats),
         monitors: Arc::clone(&shared.monitors),
+        shard_checks: Arc::clone(&shared.shard_checks),
         clients: Arc::clone(&shared.clients),
         denials: Arc::clone(&shared.users.denials),
     }));

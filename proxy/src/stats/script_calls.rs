@@ -5,6 +5,7 @@ use std::sync::Arc;
 use adapter::command::scripting::calls::{Calls, Denial, Observer};
 
 use crate::clients::Clients;
+use crate::sharding::check::Checks;
 use crate::stats::Stats;
 use crate::stats::monitors::{Caller, Monitors, is_shown};
 use crate::users::{Denials, Place, Reason};
@@ -13,13 +14,14 @@ use crate::users::{Denials, Place, Reason};
 pub(crate) struct ScriptCalls {
     pub(crate) stats: Arc<Stats>,
     pub(crate) monitors: Arc<Monitors>,
+    pub(crate) shard_checks: Arc<Checks>,
     pub(crate) clients: Arc<Clients>,
     pub(crate) denials: Arc<Denials>,
 }
 
 impl Observer for ScriptCalls {
     fn watches(&self) -> bool {
-        self.monitors.watch()
+        self.monitors.watch() || self.shard_checks.is_on()
     }
 
     fn hear(&self, calls: &Calls) {
@@ -42,6 +44,10 @@ impl Observer for ScriptCalls {
         for Denial { denied, object, user } in &calls.denials {
             let client = self.clients.get(calls.client);
             self.denials.note(Reason::of(*denied), Place::Script, object, user, client.as_deref());
+        }
+        if let Some(error) = &calls.shard_error {
+            let client = self.clients.get(calls.client).map(|client| client.address);
+            self.shard_checks.note("script", client, Some(error));
         }
         for (database, args) in &calls.shown {
             let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();

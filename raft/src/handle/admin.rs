@@ -3,6 +3,7 @@
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::report::status::{MemberStatus, NodeStatus};
+use crate::shard::{ShardChange, ShardError};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::voided::decision::{VoidTarget, Voided};
@@ -86,6 +87,11 @@ pub trait AdminService: Send + Sync + 'static {
     /// cluster version. Works on any node.
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
         Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
+
+    /// Changes this node's shard. Works on any node, after a linearizable read barrier.
+    fn change_shard(&self, _change: ShardChange) -> Boxed<'_, Result<(), ShardError>> {
+        Box::pin(std::future::ready(Err(ShardError::Refused(ChangeError::StandAlone.to_string()))))
     }
 
     /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.

@@ -27,6 +27,8 @@ const UNFENCED: &[&str] = &[
     path::JOIN,
     path::REJOIN,
     path::MEMBERSHIP,
+    // Its node ID is of another cluster, and what it carries enters the log as a proposal.
+    path::SHARD,
 ];
 
 /// Why the credentials cannot be created.
@@ -71,7 +73,7 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Whether the caller belongs to no cluster, in which case it may only request to join.
+    /// Whether the caller belongs to no cluster, in which case it may only request to join, or call as a shard.
     pub(crate) fn is_without_cluster(&self) -> bool {
         self.cluster.is_empty()
     }

@@ -99,6 +99,8 @@ pub(crate) mod path {
     pub(crate) const VOID: &str = "/void";
     /// A request from one node's proxy to another's.
     pub(crate) const PROXY: &str = "/proxy";
+    /// A request of another shard, which calls as a node without a cluster.
+    pub(crate) const SHARD: &str = "/shard";
     /// A join request from a node that has the secret but does not know the cluster ID.
     pub(crate) const JOIN: &str = "/membership/join";
     /// A join request that replaces the member at the sender's address.

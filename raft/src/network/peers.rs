@@ -63,6 +63,12 @@ impl Peers {
         Pool::uncounted(node, address, self.0.credentials.clone()).probe(deadline).await
     }
 
+    /// A pool for a member of another shard.
+    pub(crate) fn in_other_cluster(&self, address: &str) -> Pool {
+        let own = self.0.credentials.clone();
+        Pool::uncounted(0, address, Credentials { cluster: "".into(), ledger: Arc::default(), ..own })
+    }
+
     fn find(&self, node: NodeId) -> Option<Arc<Pool>> {
         self.0.pools.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
     }

@@ -26,6 +26,7 @@
 //! | `/raft/announce` | whether the membership now has the sender's announced address, or else the leader's ID |
 //! | `/membership/join` | the cluster's ID and members, for an admitted node; only for callers without a cluster |
 //! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
+//! | `/shard` | the result of a [request](crate::shard::local::Request) of another shard |
 //! | `/integrity` | the result of a [request](crate::integrity::Request) that compares or rebuilds a replica |
 //! | `/void` | this node's pledges and decisions about [voided commands](crate::voiding); also served before Raft starts |
 //! | `/witness` | evidence of this node's committed history, for a starting node |
@@ -68,6 +69,7 @@ use crate::network::pool::{BodyError, read_body};
 use crate::network::wire::{self, Malformed};
 use crate::network::{MAX_IDLE_AGE, introductions, path};
 use crate::repair::conflict;
+use crate::shard;
 use crate::snapshot::transfer::receive::{ReceiveError, Receiving};
 use crate::time::remote_clock::Reading;
 use crate::types::Peer;
@@ -163,12 +165,14 @@ impl Server {
             *upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(hyper::upgrade::on(&mut request));
             return Ok(switch_to_frames());
         }
-        let answer = if caller.joins == [path::JOIN, path::REJOIN].contains(&request.uri().path()) {
-            self.route(caller, request).await
-        } else {
-            let reason = "only a node without a cluster may ask to join, and it may make no other request";
-            Err(Failure(StatusCode::FORBIDDEN, reason.to_owned()))
-        };
+        let answer =
+            if caller.joins == [path::JOIN, path::REJOIN, path::SHARD].contains(&request.uri().path()) {
+                self.route(caller, request).await
+            } else {
+                let reason =
+                    "only a node outside the cluster may join or call as a shard, and it may do nothing else";
+                Err(Failure(StatusCode::FORBIDDEN, reason.to_owned()))
+            };
         let (status, body) = match answer {
             Ok(body) => (StatusCode::OK, body),
             Err(Failure(status, reason)) => (status, Bytes::from(reason).into()),
@@ -276,6 +280,10 @@ impl Server {
                 let question = read_body(body, self.max_body_bytes).await?;
                 let respondent = node.replica().proxies.respondent().ok_or_else(starting)?;
                 Ok(respondent.respond(sender, question).await.into())
+            }
+            path::SHARD => {
+                let request = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
+                Ok(shard::local::answer(node.replica(), request).await.into())
             }
             path::ANNOUNCE => {
                 let place: Peer = wire::decode(&small(body).await?)?;

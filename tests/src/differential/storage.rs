@@ -25,6 +25,8 @@ use crate::kiwi::Kiwi;
 pub trait Storage {
     /// Its name.
     fn name(&self) -> &'static str;
+    /// The adapter, for a test with a log of its own.
+    fn adapter(&self) -> Arc<dyn Adapter>;
     /// Applies a read or write as its own log entry. `seed` determines all randomness.
     fn apply(&mut self, call: &Call, now_ms: u64, seed: u64) -> Reply;
     /// Reads without going through the log. Returns the reply and the expired keys that the read encountered.
@@ -52,7 +54,7 @@ pub trait Storage {
 struct AdapterFixture<A> {
     is_settled: fn(&A) -> bool,
     name: &'static str,
-    adapter: A,
+    adapter: Arc<A>,
     runtime: Runtime,
     index: u64,
     dir: TempDir,
@@ -114,7 +116,7 @@ fn called<A: Adapter>(
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let adapter = {
         let _inside = runtime.enter();
-        open(dir.path())
+        Arc::new(open(dir.path()))
     };
     adapter.listeners().hash_effects(true);
     let index = adapter.applied().position.index;
@@ -124,6 +126,10 @@ fn called<A: Adapter>(
 impl<A: Adapter> Storage for AdapterFixture<A> {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn adapter(&self) -> Arc<dyn Adapter> {
+        Arc::<A>::clone(&self.adapter)
     }
 
     fn apply(&mut self, call: &Call, now_ms: u64, seed: u64) -> Reply {

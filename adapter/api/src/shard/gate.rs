@@ -136,6 +136,7 @@ impl Gate {
 /// Redis writes IPv6 addresses without brackets.
 fn moved(ownership: &Ownership, slot: u16) -> Stop {
     let owner = ownership.map.shards.get(&ownership.map.owner(slot));
-    let address = owner.and_then(|shard| shard.resp.first());
+    let address =
+        owner.and_then(|shard| shard.members.iter().map(|member| &member.resp).find(|it| !it.is_empty()));
     address.map_or(MOVING, |address| Stop::say(format!("MOVED {slot} {}", address.replace(['[', ']'], ""))))
 }

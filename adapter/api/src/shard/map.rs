@@ -16,10 +16,19 @@ pub struct Shard {
     pub version: u64,
     /// The ID of its Raft group.
     pub cluster_id: String,
-    /// The members' client addresses as `host:port`. Clients are redirected to the first one.
-    pub resp: Vec<String>,
-    /// The members' Raft addresses.
-    pub raft: Vec<String>,
+    /// Its members, with the leader first. Clients are redirected to that one.
+    pub members: Vec<Member>,
+}
+
+/// A node of a shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its node ID.
+    pub id: u64,
+    /// `host:port` for clients; empty until the node has announced it.
+    pub resp: String,
+    /// `host:port` of its Raft listener.
+    pub raft: String,
 }
 
 /// The owner of a slot. Every move raises the epoch, so the highest one is the most recent.
@@ -53,7 +62,11 @@ impl SlotMap {
 
     /// The slots of a shard.
     pub fn slots_of(&self, shard: ShardId) -> Slots {
-        (0..SLOTS).filter(|slot| self.owner(*slot) == shard).collect()
+        let mut runs = self.runs.clone();
+        runs.dedup_by_key(|(_, owner)| owner.shard);
+        let ends = runs.iter().skip(1).map(|(first, _)| *first).chain([SLOTS]);
+        let own = runs.iter().zip(ends).filter(|((_, owner), _)| owner.shard == shard);
+        Slots { ranges: own.map(|((first, _), end)| (*first, end.saturating_sub(1))).collect() }
     }
 
     /// The epoch in which a slot got its owner.

@@ -16,7 +16,7 @@ mod ownership;
 mod slots;
 
 pub use gate::{CROSS_SLOT, Gate, MOVING, Reach, is_refusal};
-pub use map::{Shard, ShardId, SlotMap};
+pub use map::{Member, Shard, ShardId, SlotMap};
 pub use ownership::{
     Counts, Cursor, Handover, Move, MoveId, Ownership, Progress, Receipt, Stage, State, Verified,
 };

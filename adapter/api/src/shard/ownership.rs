@@ -181,6 +181,19 @@ impl Ownership {
         }
     }
 
+    /// This shard's entry in the map.
+    pub fn own(&self) -> Option<&Shard> {
+        self.map.shards.get(&self.id)
+    }
+
+    /// The stage of the current or the last move from this shard, if it has this ID.
+    pub fn stage_of(&self, id: MoveId) -> Option<&Stage> {
+        match (&self.state, &self.last_sent) {
+            (State::Sending(terms, stage), _) | (_, Some((terms, stage))) if terms.id == id => Some(stage),
+            _ => None,
+        }
+    }
+
     /// Whether this shard owns a slot.
     pub fn owns(&self, slot: u16) -> bool {
         self.map.owner(slot) == self.id

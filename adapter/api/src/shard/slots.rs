@@ -14,7 +14,7 @@ pub const SLOTS: u16 = 16384;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slots {
     /// The first and last slot of each range. The ranges ascend, and do not touch.
-    ranges: Vec<(u16, u16)>,
+    pub(super) ranges: Vec<(u16, u16)>,
 }
 
 /// Why a text is not a set of slots.
@@ -29,6 +29,11 @@ pub enum InvalidSlots {
 }
 
 impl Slots {
+    /// Every slot.
+    pub fn all() -> Self {
+        Self { ranges: vec![(0, SLOTS - 1)] }
+    }
+
     /// Whether the set has this slot.
     pub fn contains(&self, slot: u16) -> bool {
         let at = self.ranges.partition_point(|(_, last)| *last < slot);

@@ -185,8 +185,24 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::front("readwrite", 1, Group::Cluster, QUICK)
         .doc("3.0.0", "Enables read-write queries for a connection to a Redis Cluster replica node.")
         .in_categories("@connection"),
+    Spec::container("raft.shard", Group::Cluster, SHARD).doc("7.2.0", "A container for sharding commands."),
     Spec::container("raft.snapshot", Group::Cluster, SNAPSHOT)
         .doc("7.2.0", "A container for snapshot and backup commands."),
+];
+
+/// `RAFT.SHARD`.
+static SHARD: &[Spec] = &[
+    cluster("add", 3, "O(1)", "Adds an empty cluster as a shard without slots.").syntax("address"),
+    cluster("cancel", 2, "O(1)", "Cancels the move of slots from this shard."),
+    cluster("check", 3, "O(1)", "Finds the commands of this node's clients that a shard would refuse.")
+        .syntax("action(START | STOP)"),
+    cluster("disable", 2, "O(1)", "Makes the only shard an ordinary cluster again."),
+    cluster("enable", 2, "O(1)", "Makes the cluster the first shard, with all slots."),
+    Spec::help(Group::Cluster, "7.2.0"),
+    cluster("move", 4, "O(1)", "Begins to move slots of this shard to another one.").syntax("slots shard-id"),
+    Spec::front("status", 2, Group::Cluster, INSPECT)
+        .doc("7.2.0", "Returns the shards, their slots and this shard's move as JSON.")
+        .costs("O(N) where N is the number of shards"),
 ];
 
 /// `RAFT.SNAPSHOT`.

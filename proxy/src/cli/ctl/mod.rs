@@ -1,7 +1,7 @@
 //! `raft-proxy ctl`: cluster administration from the shell.
 //!
 //! Every subcommand sends one or a few commands to a node's client port (`RAFT.HELP` lists them), and prints text or
-//! JSON. Exit codes: 0 success; 1 failed or rejected; 2 unhealthy (`status`, `health`, `digest --all`); 64 usage error.
+//! JSON. Exit codes: 0 success; 1 failed or rejected; 2 unhealthy (`status`, `health`, `digest --all`, `shard check`); 64 usage error.
 
 mod adopt;
 mod call;
@@ -9,6 +9,7 @@ mod detach;
 mod digest;
 mod health;
 mod members;
+mod shard;
 mod users;
 mod version;
 mod void;
@@ -45,6 +46,7 @@ pub(super) fn command() -> Command {
                 .about("Show the status of all nodes; exits with 2 without a leader or a majority"),
         )
         .subcommand(users::command())
+        .subcommand(shard::command())
         .subcommand(Command::new("members").about("List the members of the cluster"))
         .subcommand(
             Command::new("health").about("Check that every node is healthy; exits with 2 if one is not"),
@@ -143,6 +145,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         "status" => status::run(args, call.patience),
         "members" => members::run(&call),
         "user" => users::run(&call, args),
+        "shard" => shard::run(&call, args),
         "health" => health::run(&call),
         "digest" => digest::run(&call),
         "snapshot" => snapshot(&call),

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use adapter::command::{Flags, refusal, revision, scripting};
 use adapter::error::Outcome;
+use adapter::shard::is_refusal;
 use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
 use adapter::{CommandBuffer, DatabaseKey, ReadCall, Reply, Spec, Stop, StorageError};
 use bytes::Bytes;
@@ -30,6 +31,8 @@ use crate::local_commands::in_log::with_script_limits;
 use crate::resp::Requests;
 use crate::resp::lookup::{Found, named};
 use crate::session::transaction::{Queued, Transaction, is_tracking_command};
+use crate::sharding;
+use crate::shared::Shared;
 use crate::stats::monitors;
 use crate::users::Place;
 
@@ -121,6 +124,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if transaction.is_refused || watched.has_failed {
             return Ok(self.add_reply(group, ABORTED).await?);
         }
+        if let Err(stop) = self.check_slots(&transaction, &watched.keys) {
+            return Ok(self.add_reply(group, stop.into()).await?);
+        }
         if transaction.sets_tracking {
             self.run_group(group).await?;
         }
@@ -150,6 +156,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if ends_group { self.run_group(group).await } else { Ok(()) }
     }
 
+    /// Refuses a read-only transaction with keys in several slots of a shard. The log does that for the others.
+    fn check_slots(&self, transaction: &Transaction, watched: &BTreeMap<DatabaseKey, u64>) -> Outcome<()> {
+        let shared = &self.caller.shared;
+        let check = || sharding::check_transaction(&transaction.data, watched.keys());
+        if shared.shard_checks.is_on() {
+            shared.shard_checks.note("exec", Some(self.caller.client.address), check().err().as_ref());
+        }
+        if transaction.writes || sharding::ownership(shared).is_none() { Ok(()) } else { check() }
+    }
+
     /// Runs a read-only transaction outside the log, and adds its reply.
     pub(super) async fn run_reading_exec(&mut self, exec: Exec, requests: &Requests) -> Result<(), Closed> {
         let (began, more) = (Instant::now(), exec.count_queued(&mut self.counts));
@@ -160,7 +176,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let calls = exec.transaction.data.calls().unwrap_or_default().into_iter().map(|(_, args)| args);
             Box::pin(script_cache::add(&self.caller.shared, calls.collect())).await;
         }
-        let ran = self.read_watched(&exec.transaction, &exec.watched).await.and_then(within_limits);
+        let ran = self.read_watched(&exec.transaction, &exec.watched).await;
+        let ran = ran.and_then(|replies| within_limits(replies, &self.caller.shared));
         let took = began.elapsed();
         self.caller.shared.stats.read(took);
         self.end_commands(took, requests, exec.call.request, more);
@@ -292,10 +309,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 }
 
-/// Refuses a read-only transaction as a whole if one of its commands has exceeded a limit.
-fn within_limits(replies: Option<Vec<Reply>>) -> Ran {
-    let errors = [MEMORY_EXCEEDED, WORK_EXCEEDED].map(Reply::error);
-    replies.iter().flatten().find(|reply| errors.contains(reply)).cloned().map_or(Ok(replies), Err)
+/// Refuses a read-only transaction as a whole if one of its commands has exceeded a limit, or its shard has refused one.
+fn within_limits(replies: Option<Vec<Reply>>, shared: &Shared) -> Ran {
+    let is_refused = |reply: &&Reply| {
+        let Reply::Error(text) = reply else { return false };
+        [MEMORY_EXCEEDED, WORK_EXCEEDED].contains(&&**text)
+            || is_refusal(text) && sharding::ownership(shared).is_some()
+    };
+    replies.iter().flatten().find(is_refused).cloned().map_or(Ok(replies), Err)
 }
 
 /// The reply if the queued commands cannot be decoded. No client input can cause that.

@@ -1,14 +1,16 @@
-//! The topology shown to Redis Cluster clients: one shard with all slots, the leader as its master, and the other
-//! members as replicas.
+//! The topology shown to Redis Cluster clients. A shard's leader is its master, and its other members are replicas. A
+//! cluster that is not sharded is one shard with all slots.
 
 use std::net::SocketAddr;
 
+use adapter::shard::{Member, Shard, Slots};
 use raft::status::{MemberStatus, Role};
 use raft::types::NodeId;
 use rand::seq::IndexedRandom;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::local_commands::context::Context;
+use crate::sharding;
 
 /// A node's address in Redis's format: IPv6 addresses have no brackets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,10 +54,10 @@ pub(in crate::local_commands) struct ClusterNode {
     pub(in crate::local_commands) connected_ms: u64,
 }
 
-/// This node's view of the cluster topology.
+/// This node's view of a shard.
 #[derive(Debug)]
 pub(super) struct Map {
-    /// This node.
+    /// This node; 0 in another shard.
     pub(super) me: NodeId,
     /// The owner of the slots: the leader or, if none is reachable, this node, which forwards commands to the next
     /// leader. A node without a majority names a peer. `None` until there is a cluster.
@@ -70,6 +72,10 @@ pub(super) struct Map {
     pub(super) epoch: u64,
     /// All nodes, by id.
     pub(super) nodes: Vec<ClusterNode>,
+    /// The slots of the master.
+    pub(super) slots: Slots,
+    /// For this node's shard, the others.
+    others: Vec<Self>,
 }
 
 impl Map {
@@ -107,6 +113,12 @@ impl Map {
             };
             nodes.push(entry(&me));
         }
+        let (mut slots, mut others) = (Slots::all(), Vec::new());
+        if let Some(record) = sharding::ownership(context.shared) {
+            slots = record.map.slots_of(record.id);
+            let shards = record.map.shards.iter().filter(|(id, _)| **id != record.id);
+            others.extend(shards.map(|(id, shard)| Self::of_other(shard, record.map.slots_of(*id))));
+        }
         Self {
             me: status.id,
             master: is_member.then_some(master),
@@ -115,7 +127,31 @@ impl Map {
             sees_majority,
             epoch,
             nodes,
+            slots: if is_member { slots } else { Slots::default() },
+            others,
         }
+    }
+
+    /// Another shard, as it has last described itself.
+    fn of_other(shard: &Shard, slots: Slots) -> Self {
+        let node = |Member { id, resp, raft }: &Member| ClusterNode {
+            id: *id,
+            name: name(&shard.cluster_id, &id.to_string()),
+            place: HostPort::read(resp),
+            bus_port: HostPort::read(raft).port,
+            is_up: true,
+            applied: 0,
+            connected_ms: 0,
+        };
+        let nodes: Vec<_> = shard.members.iter().map(node).collect();
+        let master = nodes.iter().find(|node| node.place.port != 0).map(|node| node.id);
+        let (epoch, others) = (shard.version, Vec::new());
+        Self { me: 0, master, is_led: true, is_ok: true, sees_majority: true, epoch, nodes, slots, others }
+    }
+
+    /// All shards, beginning with this one.
+    pub(super) fn shards(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.others)
     }
 
     /// Finds a node by its Redis Cluster node id.

@@ -29,7 +29,7 @@ const NO_MAP: Stop = Stop::text("LOADING this node is not in its cluster");
 const INVALID_SLOT: Stop = Stop::text("ERR Invalid slot");
 const INVALID_SLOT_OR_COUNT: Stop = Stop::text("ERR Invalid slot or number of keys");
 
-/// `ASKING`: slots never migrate, so this only marks the client as cluster-aware.
+/// `ASKING`: a move needs no `ASK`, so this only marks the client as cluster-aware.
 pub(super) fn asking(context: &mut Context<'_>) -> Outcome<Reply> {
     if !context.shared.shows_cluster() {
         return Err(DISABLED);

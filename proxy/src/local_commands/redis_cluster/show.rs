@@ -1,6 +1,7 @@
 //! Formats the topology for `CLUSTER INFO`, `NODES`, `REPLICAS`, `SLOTS`, `SHARDS` and `LINKS`.
 
 use std::fmt::Write as _;
+use std::ops::RangeInclusive;
 
 use adapter::Reply;
 use adapter::clock::unix_ms;
@@ -20,8 +21,8 @@ pub(super) fn info(map: &Map) -> Reply {
          cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
         if is_ok { "ok" } else { "fail" },
         assigned - failing,
-        map.nodes.len(),
-        u8::from(map.master.is_some()),
+        map.shards().map(|shard| shard.nodes.len()).sum::<usize>(),
+        map.shards().filter(|shard| shard.slots.iter().next().is_some()).count(),
         map.epoch,
         map.epoch,
     );
@@ -30,8 +31,8 @@ pub(super) fn info(map: &Map) -> Reply {
 
 /// `CLUSTER NODES`
 pub(super) fn nodes(map: &Map) -> Reply {
-    let lines: Vec<String> = map.nodes.iter().map(|node| line(map, node) + "\n").collect();
-    Reply::Verbatim(lines.concat().into())
+    let lines = map.shards().flat_map(|shard| shard.nodes.iter().map(move |node| line(shard, node) + "\n"));
+    Reply::Verbatim(lines.collect::<String>().into())
 }
 
 /// `CLUSTER REPLICAS`: the lines of all nodes but the master.
@@ -74,34 +75,49 @@ fn line(map: &Map, node: &ClusterNode) -> String {
         map.epoch,
         if node.is_up { "connected" } else { "disconnected" },
     );
-    if is_master {
-        let _ = write!(text, " 0-{}", SLOTS - 1);
+    if is_master && map.slots.iter().next().is_some() {
+        let _ = write!(text, " {}", map.slots.to_string().replace(',', " "));
     }
     text
 }
 
-/// `CLUSTER SLOTS`: one range with all serving nodes, the master first.
+/// `CLUSTER SLOTS`: each range with the serving nodes of its shard, the master first. It is empty if there would be a gap.
 pub(super) fn slots(map: &Map) -> Reply {
-    let mut range = vec![Reply::Integer(0), Reply::Integer(i64::from(SLOTS - 1))];
-    range.extend(map.serving().map(|node| {
-        Reply::Array(vec![
-            text(&node.place.host),
-            Reply::Integer(i64::from(node.place.port)),
-            text(&node.name),
-            Reply::Array(Vec::new()),
-        ])
-    }));
-    Reply::Array(if map.master.is_some() && range.len() > 2 { vec![Reply::Array(range)] } else { Vec::new() })
+    let mut ranges = Vec::new();
+    for shard in map.shards() {
+        let nodes: Vec<Reply> = shard.serving().map(slot_node).collect();
+        for range in shard.slots.ranges() {
+            if nodes.is_empty() || map.master.is_none() {
+                return Reply::Array(Vec::new());
+            }
+            ranges.push((
+                *range.start(),
+                Reply::Array(bounds(range).into_iter().chain(nodes.clone()).collect()),
+            ));
+        }
+    }
+    ranges.sort_by_key(|(first, _)| *first);
+    Reply::Array(ranges.into_iter().map(|(_, range)| range).collect())
+}
+
+fn slot_node(node: &ClusterNode) -> Reply {
+    let port = Reply::Integer(i64::from(node.place.port));
+    Reply::Array(vec![text(&node.place.host), port, text(&node.name), Reply::Array(Vec::new())])
+}
+
+fn bounds(range: RangeInclusive<u16>) -> [Reply; 2] {
+    [range.start(), range.end()].map(|slot| Reply::Integer(i64::from(*slot)))
 }
 
 /// `CLUSTER SHARDS`
 pub(super) fn shards(map: &Map) -> Reply {
-    let slots = if map.master.is_some() { vec![0, i64::from(SLOTS - 1)] } else { Vec::new() };
-    let nodes = map.nodes.iter().map(|node| shard_node(map, node)).collect();
-    Reply::Array(vec![Reply::Map(vec![
-        (text("slots"), Reply::Array(slots.into_iter().map(Reply::Integer).collect())),
-        (text("nodes"), Reply::Array(nodes)),
-    ])])
+    let describe = |shard: &Map| {
+        Reply::Map(vec![
+            (text("slots"), Reply::Array(shard.slots.ranges().flat_map(bounds).collect())),
+            (text("nodes"), Reply::Array(shard.nodes.iter().map(|node| shard_node(shard, node)).collect())),
+        ])
+    };
+    Reply::Array(map.shards().map(describe).collect())
 }
 
 fn shard_node(map: &Map, node: &ClusterNode) -> Reply {

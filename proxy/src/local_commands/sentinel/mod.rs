@@ -18,6 +18,7 @@ use super::help;
 use super::redis_cluster::map::{self, ClusterNode, HostPort};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
+use crate::sharding::{self, NO_SENTINEL};
 pub(crate) use events::{Sentinel, announce, watch};
 pub(super) use topology::RedisRole;
 use topology::Topology;
@@ -58,6 +59,12 @@ pub(crate) fn listener_address(config: &ClusterConfig) -> String {
 
 /// Runs a subcommand.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
+    if context.shared.shard_checks.is_on() {
+        context.shared.shard_checks.note("sentinel", Some(context.client.address), Some(&NO_SENTINEL));
+    }
+    if sharding::ownership(context.shared).is_some() {
+        return Err(NO_SENTINEL);
+    }
     let (handle, config) = (&context.shared.handle, context.shared.config.load_full());
     let service = &config.listen.sentinel_service;
     let is_known = args.get(2).is_none_or(|asked| *asked == service.as_bytes());

@@ -27,6 +27,7 @@ use crate::node::member::saving::snapshot_all;
 use crate::node::member::{Member, acknowledgements, metrics, report};
 use crate::replica::Replica;
 use crate::report::status::{MemberStatus, NodeStatus};
+use crate::shard::{self, ShardChange, ShardError};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::{repair, version};
@@ -229,6 +230,13 @@ impl AdminService for NodeLifecycle {
 
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
         Box::pin(async { self.running()?.changes.finalize().await })
+    }
+
+    fn change_shard(&self, change: ShardChange) -> Boxed<'_, Result<(), ShardError>> {
+        Box::pin(async {
+            let member = self.running().map_err(|error| ShardError::Refused(error.to_string()))?;
+            shard::admin::change(&member.replica, change).await
+        })
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {

@@ -45,6 +45,7 @@ use crate::replica::Replica;
 use crate::replication::commits::Commits;
 use crate::replication::matched::Matched;
 use crate::report::logger::RaftLogger;
+use crate::shard;
 use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
@@ -218,6 +219,7 @@ impl Member {
             spawn(Arc::clone(manager).run()),
             spawn(upkeep::exit_on_core_failure(raft.clone(), stopping, before_exit)),
             spawn(announce::run(replica())),
+            spawn(shard::task::run(replica())),
         ];
         self.tasks().extend(tasks);
     }

@@ -36,7 +36,14 @@ pub(in crate::command) static COMMANDS: &[Spec] =
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     /// Makes the cluster the only shard. The gate applies from the next log entry on.
-    Enable(ShardId, Shard),
+    Enable {
+        /// The new shard's ID.
+        id: ShardId,
+        /// Its addresses.
+        shard: Shard,
+        /// It is about to join another cluster, so it must have no keys.
+        must_be_empty: bool,
+    },
     /// Makes the only shard an ordinary cluster again.
     Disable,
     /// Makes an empty shard, which was the only one, a shard of another cluster.
@@ -79,8 +86,13 @@ fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) 
     let step = postcard::from_bytes(call.arg(1)).map_err(|_| MALFORMED)?;
     let before = Ownership::stored(keyspace)?;
     let after = match (step, before.clone()) {
-        (Step::Enable(..), Some(record)) if record.is_enabled => Some(record),
-        (Step::Enable(id, shard), record) => Some(enable(keyspace, id, shard, record)?),
+        (Step::Enable { .. }, Some(record)) if record.is_enabled => Some(record),
+        (Step::Enable { id, shard, must_be_empty }, record) => {
+            if must_be_empty {
+                check_empty(keyspace)?;
+            }
+            Some(enable(keyspace, id, shard, record)?)
+        }
         (Step::Disable, Some(record)) => disable(record)?,
         (Step::Disable, None) => None,
         (step, Some(mut record)) if record.is_enabled => {
@@ -132,7 +144,7 @@ fn advance(keyspace: &mut dyn KeyspaceMut, record: &mut Ownership, step: Step) -
     gate.set_reach(Reach::Everything);
     let revision = gate.revision();
     match step {
-        Step::Enable(..) | Step::Disable => Ok(()),
+        Step::Enable { .. } | Step::Disable => Ok(()),
         Step::Join(map) => join(keyspace, record, map),
         Step::Learn(map) => learn(record, &map),
         Step::Begin(slots, target) => source::begin(keyspace, record, slots, target),
@@ -146,7 +158,7 @@ fn advance(keyspace: &mut dyn KeyspaceMut, record: &mut Ownership, step: Step) -
 }
 
 fn join(keyspace: &dyn KeyspaceMut, record: &mut Ownership, mut map: SlotMap) -> Outcome<()> {
-    let (own, known) = (record.map.shards.get(&record.id), map.shards.get(&record.id));
+    let (own, known) = (record.own(), map.shards.get(&record.id));
     if own.zip(known).is_some_and(|(own, known)| own.cluster_id != known.cluster_id) {
         return Err(Stop::text("ERR the new shard is a restored copy of an existing one"));
     }
@@ -156,11 +168,16 @@ fn join(keyspace: &dyn KeyspaceMut, record: &mut Ownership, mut map: SlotMap) ->
     if record.map.shards.len() > 1 {
         return Err(UNRELATED);
     }
+    check_empty(keyspace)?;
+    map.shards.append(&mut record.map.shards);
+    record.map = map;
+    Ok(())
+}
+
+fn check_empty(keyspace: &dyn KeyspaceMut) -> Outcome<()> {
     if keyspace.database_sizes()?.iter().any(|size| size.database < MAX_DATABASES) {
         return Err(Stop::text("ERR the new shard is not empty; FLUSHALL deletes its data"));
     }
-    map.shards.append(&mut record.map.shards);
-    record.map = map;
     Ok(())
 }
 

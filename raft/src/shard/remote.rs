@@ -1,0 +1,95 @@
+//! Another shard. This node calls its members as one outside their cluster, so they must share the secret.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use adapter::command::shard::{Comparison, Step};
+use adapter::shard::{Ownership, Progress, ShardId, SlotMap};
+use adapter::snapshot::Digest;
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::local::Request;
+use super::{Group, ShardError};
+use crate::network::pool::Pool;
+use crate::network::{path, wire};
+use crate::replica::Replica;
+use crate::task::boxed::Boxed;
+
+/// The mover limits the time of a digest, which depends on the data.
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
+/// A large step gets a second more for each this many bytes.
+const BYTES_PER_SECOND: usize = 1 << 20;
+
+/// The connections to a shard's members.
+pub(super) struct Remote {
+    id: ShardId,
+    pools: Vec<Pool>,
+    /// The member that is asked next. It changes after every failure.
+    preferred: AtomicUsize,
+    timeout: Duration,
+}
+
+impl Remote {
+    /// A cluster that is known only by the Raft address of a member.
+    pub(super) fn at(replica: &Replica, address: &str) -> Self {
+        Self::new(replica, 0, vec![address])
+    }
+
+    /// Makes `known` a shard of the map. It keeps its connections if the addresses are the same.
+    pub(super) fn refresh<'r>(
+        known: &'r mut Option<Self>,
+        replica: &Replica,
+        map: &SlotMap,
+        id: ShardId,
+    ) -> &'r Self {
+        let members = map.shards.get(&id).into_iter().flat_map(|shard| &shard.members);
+        let addresses: Vec<&str> = members.map(|member| &*member.raft).collect();
+        known.take_if(|known| {
+            known.id != id || !known.pools.iter().map(Pool::address).eq(addresses.iter().copied())
+        });
+        known.get_or_insert_with(|| Self::new(replica, id, addresses))
+    }
+
+    fn new(replica: &Replica, id: ShardId, addresses: Vec<&str>) -> Self {
+        let pools = addresses.into_iter().map(|address| replica.peers.in_other_cluster(address)).collect();
+        // The member first waits that long for its leader.
+        Self { id, pools, preferred: AtomicUsize::new(0), timeout: replica.request_timeout() * 2 }
+    }
+
+    pub(super) async fn join(&self, map: SlotMap) -> Result<Ownership, ShardError> {
+        self.call(Request::Join(map), self.timeout).await
+    }
+
+    pub(super) async fn describe(&self) -> Result<Ownership, ShardError> {
+        self.call(Request::Describe(self.id), self.timeout).await
+    }
+
+    async fn call<T: DeserializeOwned>(&self, request: Request, timeout: Duration) -> Result<T, ShardError> {
+        let pool = self.preferred.load(Ordering::Relaxed).checked_rem(self.pools.len());
+        let pool = pool
+            .map(|at| &self.pools[at])
+            .ok_or_else(|| ShardError::unavailable("the shard has no address"))?;
+        let body = Bytes::from(wire::encode(&request));
+        let deadline = Instant::now() + timeout + Duration::from_secs((body.len() / BYTES_PER_SECOND) as u64);
+        let outcome = match pool.call(path::SHARD, body, deadline).await {
+            Ok(answer) => wire::decode(&answer).unwrap_or_else(|error| Err(ShardError::unavailable(error))),
+            Err(error) => Err(ShardError::unavailable(error)),
+        };
+        if matches!(outcome, Err(ShardError::Unavailable(_))) {
+            self.preferred.fetch_add(1, Ordering::Relaxed);
+        }
+        outcome
+    }
+}
+
+impl Group for Remote {
+    fn step(&self, step: Step) -> Boxed<'_, Result<Ownership, ShardError>> {
+        Box::pin(self.call(Request::Step(self.id, step), self.timeout))
+    }
+
+    fn digest(&self, comparison: Comparison, at: Progress) -> Boxed<'_, Result<Digest, ShardError>> {
+        Box::pin(self.call(Request::Digest(self.id, comparison, at), DIGEST_TIMEOUT))
+    }
+}
