@@ -36,7 +36,7 @@ pub(crate) async fn change(replica: &Replica, change: ShardChange) -> Result<(),
         ShardChange::Disable => local::commit(replica, &Step::Disable).await.map(drop),
         ShardChange::Add(address) => {
             let record = record()?;
-            let added = Remote::at(replica, &address).join(record.map.clone()).await?;
+            let added = Remote::connect(replica, &address).await?.join(record.map.clone()).await?;
             if added.id == record.id {
                 return Err(ShardError::Refused(format!("{address} is a member of this shard")));
             }

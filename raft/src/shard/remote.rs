@@ -32,9 +32,14 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// A cluster that is known only by the Raft address of a member.
-    pub(super) fn at(replica: &Replica, address: &str) -> Self {
-        Self::new(replica, 0, vec![address])
+    /// Connects to a cluster that is known only by the Raft address of a member.
+    pub(super) async fn connect(replica: &Replica, address: &str) -> Result<Self, ShardError> {
+        let remote = Self::new(replica, 0, vec![address]);
+        for pool in &remote.pools {
+            let opened = pool.open_ahead(Instant::now() + remote.timeout).await;
+            opened.map_err(|error| ShardError::Refused(error.to_string()))?;
+        }
+        Ok(remote)
     }
 
     /// Makes `known` a shard of the map. It keeps its connections if the addresses are the same.

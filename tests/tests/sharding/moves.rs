@@ -349,7 +349,7 @@ fn a_busy_key_costs_its_changes_unless_one_command_changes_too_much() {
             copy(source, target).await;
             source.write(&format!("APPEND a {}", "y".repeat(appended))).await;
             let sent: usize = parcels(source, target, Limits::default()).await.into_iter().sum();
-            assert_eq!((sent - appended) / KEY_BYTES, is_copied_again.into(), "{appended}: {sent}");
+            assert_eq!((sent - appended) / KEY_BYTES, usize::from(is_copied_again), "{appended}: {sent}");
             assert_eq!(target.read("STRLEN a").await, format!(":{}", KEY_BYTES + appended));
         });
     }

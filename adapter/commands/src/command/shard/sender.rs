@@ -30,7 +30,7 @@ pub(super) const KEY_BYTES: usize = 128;
 pub struct Limits {
     /// A parcel ends once it has this many bytes. It must be positive.
     pub parcel_bytes: usize,
-    /// A round begins no further key once it has copied this much.
+    /// A round begins no further key once it has copied this much. It must be positive.
     pub round_bytes: usize,
 }
 
@@ -193,6 +193,7 @@ impl Sender {
 
     fn add_next_keys(&mut self, view: &dyn Keyspace, changes: &mut Changes) -> Outcome<bool> {
         let (first_database, first_point) = match &self.progress.cursor {
+            _ if self.copied_bytes >= self.limits.round_bytes => return Ok(true),
             Cursor::Start => (0, Point(0)),
             Cursor::After(database, key) => (*database, Point::of(key)),
             Cursor::End => return Ok(true),

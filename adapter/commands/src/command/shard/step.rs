@@ -83,7 +83,7 @@ impl Step {
 }
 
 fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) -> Outcome<Reply> {
-    let step = postcard::from_bytes(call.arg(1)).map_err(|_| MALFORMED)?;
+    let step: Step = postcard::from_bytes(call.arg(1)).map_err(|_| MALFORMED)?;
     let before = Ownership::stored(keyspace)?;
     let after = match (step, before.clone()) {
         (Step::Enable { .. }, Some(record)) if record.is_enabled => Some(record),

@@ -105,7 +105,7 @@ pub(super) fn advance(
 /// Applies changes to the keys of these slots.
 fn apply(keyspace: &mut dyn KeyspaceMut, changes: &[u8], slots: &Slots, shift: Shift) -> Outcome<()> {
     // The keys that wait for a value of a remote storage. The others go on, to discover the values that they need.
-    let (mut pending, mut stamp) = (BTreeSet::new(), None);
+    let (mut pending, mut stamp) = (BTreeSet::<(u8, &[u8])>::new(), None);
     let applied = changes::decode(changes, |change| {
         if !change.keys().all(|(database, key)| is_visible(database, key) && slots.contains(slot::of(key))) {
             return Err(MALFORMED);
