@@ -47,6 +47,8 @@ const VERBS: &[(&str, &str)] = &[
     ("void 999999", "RAFT.NODE VOID"),
     ("retry", "RAFT.NODE RETRY"),
     ("transfer 9", "RAFT.TRANSFER_LEADER"),
+    ("shard status", "RAFT.SHARD STATUS"),
+    ("shard disable", "RAFT.SHARD DISABLE"),
     ("user add app", "ACL USERS"),
     ("user list", "ACL LIST"),
     ("user remove unknown", "ACL DELUSER"),
