@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
-use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+use adapter_api::keyspace::{DatabaseKey, KeyspaceMut};
 use adapter_api::shard::Ownership;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
