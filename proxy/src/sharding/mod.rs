@@ -12,12 +12,12 @@ pub(crate) mod status;
 
 use std::sync::Arc;
 
-use adapter::command::shard::common_slot;
+use adapter::command::shard::{admit_channels, common_slot, names_with_slots};
 use adapter::command::{attribution, resolve};
 use adapter::error::Outcome;
 use adapter::keyspace::MAX_DATABASES;
-use adapter::shard::Ownership;
-use adapter::{CommandBuffer, DatabaseKey, Stop};
+use adapter::shard::{Gate, Ownership};
+use adapter::{CommandBuffer, DatabaseKey, Spec, Stop};
 
 use crate::shared::Shared;
 
@@ -30,6 +30,11 @@ pub(crate) fn ownership(shared: &Shared) -> Option<Arc<Ownership>> {
     shared.handle.adapter().ownership().filter(|record| record.is_enabled)
 }
 
+/// Fails if a Pub/Sub command names shard channels of several slots, or of another shard.
+pub(crate) fn check_channels(shared: &Shared, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
+    ownership(shared).map_or(Ok(()), |record| admit_channels(&Gate::new(record, 0, false), spec, args))
+}
+
 /// Fails if a transaction names or watches keys of several slots.
 pub(crate) fn check_transaction<'k>(
     commands: &'k CommandBuffer,
@@ -40,7 +45,7 @@ pub(crate) fn check_transaction<'k>(
     let (mut commands, mut args) = (commands.commands(), Vec::new());
     while commands.next_into(&mut args)? {
         let args = attribution::called(&args);
-        keys.extend(resolve(args)?.key_indices(args).into_iter().map(|index| args[index]));
+        keys.extend(names_with_slots(resolve(args)?, args));
     }
     common_slot(keys).map(drop)
 }

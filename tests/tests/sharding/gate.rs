@@ -24,7 +24,14 @@ fn a_command_script_or_transaction_in_several_slots_changes_nothing() {
             assert_eq!(shard.read(line).await, CROSS_SLOT, "{line}");
         }
         assert_eq!(shard.write(&format!("EVAL {SETS_BOTH} 1 a b")).await, CROSS_SLOT);
-        for second in ["SET b new", "GET b", "RAFT.IF b 1 SET a new", "EVAL redis.call('GET','b') 0"] {
+        for second in [
+            "SET b new",
+            "GET b",
+            "RAFT.IF b 1 SET a new",
+            "EVAL redis.call('GET','b') 0",
+            "SPUBLISH b hello",
+            "EVAL redis.pcall('SPUBLISH','b','hello') 0",
+        ] {
             assert_eq!(
                 shard.transaction(&["SET a new", second, "SET a newer"]).await,
                 CROSS_SLOT,

@@ -14,8 +14,8 @@ const ANY_TIME: Flags = Flags::PUBSUB.or(Flags::LOADING).or(Flags::STALE);
 const SUBSCRIBES: Flags = ANY_TIME.or(Flags::NOSCRIPT);
 const PUBLISHES: Flags = ANY_TIME.or(Flags::FAST);
 
-/// The Pub/Sub commands. Every node serves all shard channels, so the commands declare no keys and are not routed by
-/// slot.
+/// The Pub/Sub commands. Every node serves all shard channels of its shard, so the commands declare no keys and are not
+/// sent to the leader.
 pub(super) static COMMANDS: &[Spec] = &[
     Spec::front("psubscribe", -2, G, SUBSCRIBES)
         .doc("2.0.0", "Listens for messages published to channels that match one or more patterns.")

@@ -49,7 +49,7 @@ use adapter_api::shard::{self, Gate, Ownership, Reach, Stage, State};
 pub use digest::Comparison;
 use gated::Gated;
 pub(super) use rules::script_error;
-pub use rules::{common_slot, slot_of};
+pub use rules::{common_slot, names_with_slots, slot_of};
 pub use sender::{Limits, Parcel, Sender};
 pub use source::SourceStep;
 pub use step::Step;
@@ -110,7 +110,7 @@ pub(super) fn admit(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]]) -> Out
     // A wrapper leaves the check to its command. `RAFT.ONCE` thus repeats a stored reply even after the slot has moved.
     let is_wrapper = matches!(spec.handler, Handler::Nested(_)) && spec.group != Group::Scripting;
     let is_upkeep = matches!(spec.name, generic::EXPIRE_DUE | eviction::EVICT);
-    let spans_slots = is_upkeep || !is_wrapper && !spec.has_keys();
+    let spans_slots = is_upkeep || !is_wrapper && !spec.has_keys() && spec.group != Group::PubSub;
     gate.set_reach(if spans_slots { Reach::OwnSlots } else { Reach::OneSlot });
     if matches!(spec.name, follow::CHANGE | adoption::NAME) {
         return Err(NO_SOURCES);
@@ -133,7 +133,17 @@ pub(super) fn admit_script(keyspace: &dyn Keyspace, flags: script::Flags) -> Out
 
 /// Checks a command that a script calls. The gate sees its keys as it uses them.
 pub(super) fn admit_call(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
-    keyspace.gate().map_or(Ok(()), |_| rules::check_options(spec, args))
+    let Some(gate) = keyspace.gate() else { return Ok(()) };
+    rules::check_options(spec, args)?;
+    admit_channels(gate, spec, args)
+}
+
+/// Checks the shard channels of a call. They never reach a keyspace, and a move does not delay their messages.
+pub fn admit_channels(gate: &Gate, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
+    if spec.group != Group::PubSub {
+        return Ok(());
+    }
+    slot_of(spec, args)?.map_or(Ok(()), |slot| gate.enter(slot, false))
 }
 
 /// Whether expiry or eviction may remove a key of the selected database now.

@@ -7,9 +7,19 @@ use bytes::Bytes;
 use super::NO_CLUSTER;
 use crate::command::{Spec, generic, resolve, slot};
 
-/// The slot of a call's keys, if it has any. Fails if a shard would refuse the call.
+/// The keys or shard channels of a call. `SUNSUBSCRIBE` has none, because it must work after a move.
+pub fn names_with_slots<'a>(spec: &Spec, args: &[&'a [u8]]) -> impl Iterator<Item = &'a [u8]> {
+    let indices = match spec.name {
+        "spublish" => (1..args.len()).take(1).collect(),
+        "ssubscribe" => (1..args.len()).collect(),
+        _ => spec.key_indices(args),
+    };
+    indices.into_iter().map(move |index| args[index])
+}
+
+/// The slot of a call, if it has one. Fails if a shard would refuse the call.
 pub fn slot_of(spec: &Spec, args: &[&[u8]]) -> Outcome<Option<u16>> {
-    let slot = common_slot(spec.key_indices(args).into_iter().map(|index| args[index]))?;
+    let slot = common_slot(names_with_slots(spec, args))?;
     check_options(spec, args).map(|()| slot)
 }
 
@@ -57,7 +67,7 @@ pub(in crate::command) fn script_error(
         if let Err(stop) = check_options(spec, &args) {
             return Some(stop);
         }
-        used.extend(spec.key_indices(&args).into_iter().map(|index| args[index]));
+        used.extend(names_with_slots(spec, &args));
     }
     match flags {
         script::Flags { no_cluster: true, .. } => Some(NO_CLUSTER),
