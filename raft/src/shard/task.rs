@@ -64,9 +64,10 @@ async fn drive_moves(replica: &Replica) {
 }
 
 async fn cancel(replica: &Replica, cause: &ShardError) {
+    let step = SourceStep::Cancel(format!("no progress: {cause}"));
     if let Some(record) = led(replica)
         && let State::Sending(terms, Stage::Copying(_) | Stage::Frozen(_)) = &record.state
-        && let Err(error) = replica.step(Step::Source(terms.id, SourceStep::Cancel(cause.to_string()))).await
+        && let Err(error) = replica.step(Step::Source(terms.id, step)).await
     {
         tracing::debug!(%error, "a stalled move is not cancelled yet");
     }

@@ -21,6 +21,18 @@ fn status(cluster: &Cluster, index: usize) -> Value {
     ask_json(&mut cluster.client(index), &[b"STATUS"])
 }
 
+/// Whether the source has finished its move. A stalled machine makes it cancel, and `begin` is then sent again.
+fn has_moved(source: &Cluster, index: usize, begin: &str) -> bool {
+    let status = status(source, index);
+    if status["state"] != "idle" {
+        return false;
+    }
+    let Some(reason) = status["last_move"]["reason"].as_str() else { return true };
+    assert!(reason.starts_with("no progress: "), "{status}");
+    source.run(index, begin);
+    false
+}
+
 /// The reply to `EXEC`.
 fn exec(client: &mut Client, lines: &[&str]) -> String {
     format!("{:?}", client.pipeline(&[&["MULTI"], lines, &["EXEC"]].concat()).last().unwrap())
@@ -54,6 +66,11 @@ fn a_running_cluster_becomes_a_shard_and_back() {
         assert_eq!(exec(client, &["SET a 3", "SET b 3"]), CROSS_SLOT);
         client.check(&[("WATCH a {a}x", "+OK")]);
         assert_eq!(exec(client, &["SET {a}x 1", "DEL {a}x"]), "[+OK, :1]");
+        client.check(&[
+            ("SSUBSCRIBE a b", CROSS_SLOT),
+            ("SPUBLISH a hello", ":0"),
+            ("PUBLISH b hello", ":0"),
+        ]);
         assert!(client.ask("SENTINEL MASTERS").starts_with("-ERR a sharded cluster has no Sentinel"));
         assert!(client.ask("CLUSTER SLOTS").starts_with("[[:0, :16383, "));
     }
@@ -111,10 +128,11 @@ fn slots_move_between_clusters_under_a_writer() {
     here.check(&[(&add, "+OK"), (&add, "+OK")]);
 
     let id = status(&target, 0)["id"].as_str().unwrap().to_owned();
+    let begin = format!("RAFT.SHARD MOVE 8192-16383 {id}");
     here.check(&[
         (&format!("RAFT.SHARD MOVE 0-9,9 {id}"), "-ERR slot 9 is given twice"),
         ("RAFT.SHARD MOVE 0 1", "-ERR the target is not another shard of this cluster"),
-        (&format!("RAFT.SHARD MOVE 8192-16383 {id}"), "+OK"),
+        (&begin, "+OK"),
     ]);
     assert!(slot::of(b"a") >= 8192);
     let mut count = 0;
@@ -125,9 +143,8 @@ fn slots_move_between_clusters_under_a_writer() {
             count += 1;
             assert_eq!(reply, format!(":{count}"));
         }
-        status(&source, 1)["state"] == "idle"
+        has_moved(&source, 1, &begin)
     });
-    assert_eq!(status(&source, 1)["last_move"]["stage"], "released", "{}", status(&source, 1));
     there.check(&[("INCR a", &format!(":{}", count + 1))]);
     for key in &keys {
         let (slot, get) = (slot::of(key.as_bytes()), format!("GET {key}"));
@@ -138,10 +155,58 @@ fn slots_move_between_clusters_under_a_writer() {
             here.check(&[(&get, &format!("-MOVED {slot} {}", target.address(0)))]);
         }
     }
+    let elsewhere = format!("-MOVED {} {}", slot::of(b"a"), target.address(0));
+    here.check(&[("SSUBSCRIBE a", &elsewhere), ("SPUBLISH a hello", &elsewhere), ("PUBLISH a hello", ":0")]);
+    there.check(&[("SPUBLISH a hello", ":0")]);
     let second = format!("[:8192, :16383, [\"127.0.0.1\", :{}, ", target.nodes[0].port);
     for client in [here, there] {
         let slots = client.ask("CLUSTER SLOTS");
         assert!(slots.starts_with("[[:0, :8191, ") && slots.contains(&second), "{slots}");
     }
     source.assert_equal_when_settled();
+}
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_move_survives_the_loss_of_both_leaders() {
+    let mut source = Cluster::start(&[Embedded, Embedded, StandIn]);
+    let mut target =
+        Cluster::prepare_beside_others(&[Embedded, Embedded, StandIn], &[("cluster.id", "target")]).formed();
+    let value = |number: usize| format!("{number:04}").repeat(4 << 10);
+    source.client(0).pipeline(&Vec::from_iter((0..500).map(|n| format!("SET {{a}}{n} {}", value(n)))));
+    source.run(0, "RAFT.SHARD ENABLE");
+    source.run(0, &format!("RAFT.SHARD ADD {}", target.nodes[0].raft_address()));
+    let begin = format!("RAFT.SHARD MOVE 8192-16383 {}", status(&target, 0)["id"].as_str().unwrap());
+
+    // Without a target, the leader that begins the move cannot finish it.
+    target.kill_all();
+    let first = source.leader();
+    source.run(first, &begin);
+    source.kill(first);
+    let second = source.leader();
+    source.run(second, "SET {a}later 1");
+    target.launch_all();
+    let receiver = target.leader();
+    wait_for("the first parcel", || {
+        has_moved(&source, second, &begin) || status(&target, receiver)["hidden_keys"] != 0
+    });
+    target.kill(receiver);
+    target.leader();
+    wait_for("the end of the move", || has_moved(&source, second, &begin));
+
+    source.launch(first);
+    target.launch(receiver);
+    source.leader();
+    target.leader();
+    for index in 0..3 {
+        let (here, there) = (&mut source.client(index), &mut target.client(index));
+        assert!(here.ask("GET {a}0").starts_with("-MOVED "));
+        here.check(&[("DBSIZE", ":0")]);
+        there.check(&[("DBSIZE", ":501"), ("GET {a}later", "\"1\"")]);
+        for number in (index..500).step_by(3) {
+            there.check(&[(&format!("GET {{a}}{number}"), &format!("\"{}\"", value(number)))]);
+        }
+    }
+    source.assert_equal_when_settled();
+    target.assert_equal_when_settled();
 }
