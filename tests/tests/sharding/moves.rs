@@ -12,7 +12,7 @@ use adapter::{DatabaseKey, Reply};
 use raft::boxed::Boxed;
 use raft::shard::{Group, Mover, ShardError};
 
-use crate::fixture::{CROSS_SLOT, MOVING, SMALL, Shard, in_memory, moved, on_all_storages};
+use crate::fixture::{CROSS_SLOT, MOVING, SMALL, Shard, commands, in_memory, moved, on_all_storages};
 
 fn terms(source: &Shard) -> Move {
     let State::Sending(terms, _) = source.record().state else { panic!("{:?}", source.record()) };
@@ -370,5 +370,51 @@ fn writers_wait_while_the_tail_is_too_long() {
         source.check(&[("DEL a", MOVING), ("EXISTS a", ":1"), ("SET b 1", "+OK")]).await;
         source.drive_until(target, Limits::default(), || progress(target).cursor == Cursor::End).await;
         assert_eq!(source.write("DEL a").await, ":1");
+    });
+}
+
+#[test]
+fn the_tail_has_every_change_of_a_copied_key() {
+    let (set, zset, list) = ("SADD $ a b c d", "ZADD $ 1 a 2 b 3 c", "RPUSH $ a b c d");
+    let stream = "EVAL for~n=1,3~do~redis.call('XADD',KEYS[1],n,'f','v')~end 1 $";
+    let changes = [
+        ("SET $ text", "SETRANGE $ 1 a"),
+        ("HSET $ a 1 b 2", "HDEL $ a"),
+        (set, "SADD $ e"),
+        (set, "SREM $ a"),
+        (set, "SPOP $ 2"),
+        (zset, "ZREM $ a"),
+        (zset, "ZREMRANGEBYRANK $ 0 1"),
+        (list, "LSET $ 1 x"),
+        (list, "LINSERT $ BEFORE b x"),
+        (list, "LREM $ 0 b"),
+        (list, "LTRIM $ 1 2"),
+        (stream, "XDEL $ 2"),
+        (stream, "XTRIM $ MAXLEN 1"),
+        ("XGROUP CREATE $ group 0 MKSTREAM", "XGROUP DESTROY $ group"),
+    ];
+    let on_key = |line: &str, number: usize| line.replace('$', &format!("{{a}}{number}"));
+    on_all_storages(async |source, target| {
+        for (number, (create, _)) in changes.iter().enumerate() {
+            source.write(&on_key(create, number)).await;
+        }
+        source.add(target).await;
+        copy(source, target).await;
+        let mut dumps = Vec::new();
+        for (number, (_, change)) in changes.iter().enumerate() {
+            let dump = async || source.apply(&commands(&[&on_key("DUMP $", number)]), 0).await;
+            let before = dump().await;
+            source.write(&on_key(change, number)).await;
+            dumps.push(dump().await);
+            assert_ne!(dumps[number], before, "{change}");
+        }
+        source.finish(target, Limits::default()).await;
+        for (number, (_, change)) in changes.iter().enumerate() {
+            assert_eq!(
+                target.apply(&commands(&[&on_key("DUMP $", number)]), 0).await,
+                dumps[number],
+                "{change}"
+            );
+        }
     });
 }
