@@ -1,18 +1,16 @@
 //! The tokio runtime of a command that opens a storage.
 
 use std::sync::Once;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{io, panic, thread};
 
 use tokio::runtime::{Builder, Runtime, is_rt_shutdown_err};
 
 use super::failure::Failure;
+use crate::resources::workers;
 
 /// How long background tasks may take to finish. A snapshot in progress is abandoned: the next start removes its file.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often an idle worker is woken. It is well below the election timeout.
-const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `work` with a new runtime, and shuts that down.
 pub(super) fn with<T>(
@@ -21,26 +19,13 @@ pub(super) fn with<T>(
 ) -> Result<T, Failure> {
     static HOOK: Once = Once::new();
     let runtime = builder.enable_all().build().map_err(Failure::because("cannot start the runtime"))?;
-    let waking = keep_waking(&runtime).map_err(Failure::because("cannot start a thread"))?;
+    let supervision =
+        workers::supervise(runtime.handle().clone()).map_err(Failure::because("cannot start a thread"))?;
     let result = work(&runtime);
-    drop(waking);
+    drop(supervision);
     HOOK.call_once(park_late_threads);
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     result
-}
-
-/// Wakes an idle worker regularly, until the result is dropped.
-///
-/// Only one idle worker polls sockets and timers. If it then runs a task that blocks, such as a short read on a stalled
-/// disk, the others sleep on, and the node would fall silent.
-fn keep_waking(runtime: &Runtime) -> io::Result<mpsc::Sender<()>> {
-    let (handle, (waking, stopped)) = (runtime.handle().clone(), mpsc::channel());
-    thread::Builder::new().name("waker".to_owned()).spawn(move || {
-        while stopped.recv_timeout(WAKE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            handle.spawn(async {});
-        }
-    })?;
-    Ok(waking)
 }
 
 /// A shutdown cannot cancel a task inside `block_in_place`, or a thread that calls `block_on`. tokio panics at their next
@@ -59,6 +44,7 @@ fn park_late_threads() {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc::{self, RecvTimeoutError};
     use std::{env, process};
 
     use super::*;

@@ -7,6 +7,7 @@ use adapter::{Lookups, Spec};
 
 use super::caller::Caller;
 use super::socket::Written;
+use crate::resources::workers;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
 
@@ -77,6 +78,7 @@ impl Counts {
     /// Adds the pipeline's counts to the server's, and updates what `CLIENT LIST` shows.
     pub(super) fn end_pipeline(&mut self, caller: &Caller, requests: &Requests, written: Written) {
         let (stats, session, commands) = (&caller.shared.stats, &caller.session, requests.len() as u64);
+        workers::count_pipeline();
         stats.commands.add(commands);
         stats.input_bytes.add(requests.wire_bytes() as u64);
         stats.output_bytes.add(written.bytes);
