@@ -1,8 +1,7 @@
 //! The incremental request parser.
 //!
-//! It never rescans partial input, and never allocates for a length that is only declared. It does not copy arguments:
-//! the commands of one round (one call to `parse`) are ranges in a frozen part of the read buffer. Error texts match
-//! Redis's.
+//! It never rescans partial input, and never allocates for a length that is only declared. The commands of one round (one
+//! call to `parse`) are ranges in a frozen part of the read buffer, or in a copy of a small one. Error texts match Redis's.
 
 use std::cell::Cell;
 
@@ -22,6 +21,8 @@ const ARGS_PER_ROUND: usize = 64 * 1024;
 const KEEP_BYTES: usize = 256 * 1024;
 /// The space reserved for a read while no long argument is expected.
 const READ_BYTES: usize = 16 * 1024;
+/// A round up to this size is copied, so that all connections of a thread read into one buffer, which stays in the cache.
+const COPY_BYTES: usize = READ_BYTES / 2;
 /// The maximum space reserved for one read.
 const MAX_READ_BYTES: usize = 256 * 1024;
 /// From this size, a buffer that mostly holds one bulk string grows only up to the end of that string.
@@ -208,7 +209,7 @@ impl RequestParser {
 
     /// Releases the buffer if it is empty, because most connections are idle most of the time.
     pub fn rest(&mut self) {
-        if self.buffer.is_empty() {
+        if self.buffer.is_empty() && self.allocated > 0 {
             let rested = (std::mem::take(&mut self.buffer), std::mem::take(&mut self.allocated));
             if rested.1 <= 2 * READ_BYTES {
                 SPARE.set(rested);
@@ -289,8 +290,13 @@ impl RequestParser {
         if parsed == 0 {
             return;
         }
-        out.bytes = self.buffer.split_to(parsed).freeze();
         self.at -= parsed;
+        if parsed == self.buffer.len() && parsed <= COPY_BYTES {
+            (out.bytes, out.allocated) = (Bytes::copy_from_slice(&self.buffer), parsed);
+            self.buffer.clear();
+            return self.rest();
+        }
+        out.bytes = self.buffer.split_to(parsed).freeze();
         if parsed > KEEP_BYTES && self.buffer.len() < KEEP_BYTES {
             out.allocated = self.allocated.max(parsed);
             self.buffer = BytesMut::from(&self.buffer[..]);
@@ -442,7 +448,15 @@ mod tests {
 
     #[test]
     fn requests_around_each_buffer_threshold_are_parsed_along_with_the_next() {
-        let limits = [READ_BYTES / 2, READ_BYTES, 2 * READ_BYTES, KEEP_BYTES, GROWN, 2 * GROWN];
+        let limits = [
+            COPY_BYTES - request("PING").len(),
+            COPY_BYTES,
+            READ_BYTES,
+            2 * READ_BYTES,
+            KEEP_BYTES,
+            GROWN,
+            2 * GROWN,
+        ];
         for n in limits.into_iter().flat_map(|limit| limit - 1..=limit + 1) {
             let value = "v".repeat(n - format!("*1\r\n${n}\r\n\r\n").len());
             let input = [request(&value), request("PING")].concat();

@@ -91,7 +91,12 @@ fn poll_send<S: AsyncWrite + Unpin>(
     while !output.is_empty() {
         let mut slices = [IoSlice::new(&[]); SLICES];
         let count = output.slices(&mut slices);
-        match Pin::new(&mut *stream).poll_write_vectored(cx, &slices[..count]) {
+        let written = match &slices[..count] {
+            // `send` takes a shorter path through the kernel than `writev`.
+            [only] => Pin::new(&mut *stream).poll_write(cx, only),
+            slices => Pin::new(&mut *stream).poll_write_vectored(cx, slices),
+        };
+        match written {
             Poll::Ready(Ok(0)) => return Err(ErrorKind::WriteZero.into()),
             Poll::Ready(Ok(sent)) => output.advance(sent),
             Poll::Ready(Err(error)) => return Err(error),

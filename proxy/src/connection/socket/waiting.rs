@@ -136,12 +136,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
     async fn exchange(&mut self, caller: &Caller, reads: bool, unsent: usize) -> Result<Event, Closed> {
         let idle = Some(self.seat.idle_timeout(caller)).filter(|idle| !idle.is_zero());
         let mut stall = (self.output.len() > LARGE).then_some(STALLED);
-        let mut since = Instant::now();
+        let mut since = None;
         loop {
             let look = caller.client.look_at_unread();
             let wait = self.exchange_once(&caller.client, reads, unsent);
             let patience = [idle, stall].into_iter().flatten().min();
-            let Some(end) = [patience.map(|patience| since + patience), look].into_iter().flatten().min()
+            let Some(end) =
+                [patience.map(|patience| *since.get_or_insert_with(Instant::now) + patience), look]
+                    .into_iter()
+                    .flatten()
+                    .min()
             else {
                 return Ok(wait.await?);
             };
@@ -154,8 +158,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
                 continue;
             }
             match self.sending.taken() {
-                Some(taken) if taken > since => since = taken,
-                _ if idle.is_some_and(|idle| since.elapsed() >= idle) => return Err(Closed::Idle),
+                taken if taken > since => since = taken,
+                _ if idle.zip(since).is_some_and(|(idle, since)| since.elapsed() >= idle) => {
+                    return Err(Closed::Idle);
+                }
                 _ => {
                     stall = None;
                     self.count_memory(caller, true);
