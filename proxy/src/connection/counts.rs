@@ -17,7 +17,7 @@ pub(crate) struct Counts {
     lookups: Lookups,
     /// The last command, for `CLIENT LIST`.
     last: Option<Found>,
-    /// The commands of the current group. Consecutive calls of one command are one item.
+    /// The commands of the current group. All calls of one command are one item, and the latest is last.
     group: Vec<(&'static Spec, u64)>,
 }
 
@@ -25,10 +25,9 @@ impl Counts {
     /// Adds a command to the current group.
     pub(super) fn add(&mut self, found: Found) {
         self.set_last(Some(found));
-        match self.group.last_mut() {
-            Some((spec, times)) if std::ptr::eq(*spec, found.spec) => *times += 1,
-            _ => self.group.push((found.spec, 1)),
-        }
+        let known = self.group.iter().rposition(|(spec, _)| std::ptr::eq(*spec, found.spec));
+        let times = known.map_or(0, |position| self.group.swap_remove(position).1);
+        self.group.push((found.spec, times + 1));
     }
 
     /// Sets the last command without counting it.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use adapter::Spec;
+use adapter::bytes_hash::BytesHash;
 use adapter::command;
 use metrics::{HistogramFn, Key, Label};
 
@@ -64,11 +65,11 @@ pub(crate) struct Seen<'a> {
 }
 
 /// The statistics of all commands.
-pub(crate) struct CommandStats(HashMap<usize, Calls>);
+pub(crate) struct CommandStats(HashMap<u64, Calls, BytesHash>);
 
 impl CommandStats {
     pub(super) fn new(registry: &Registry) -> Self {
-        let mut all = HashMap::new();
+        let mut all = HashMap::default();
         for spec in command::all() {
             all.insert(address(spec), Calls::new(registry, spec.name.to_owned()));
             for sub in spec.subcommands {
@@ -114,6 +115,6 @@ impl CommandStats {
 }
 
 /// A command's identity: the table is static, so an entry's address never changes.
-fn address(spec: &'static Spec) -> usize {
-    std::ptr::from_ref(spec).addr()
+fn address(spec: &'static Spec) -> u64 {
+    std::ptr::from_ref(spec).addr() as u64
 }

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use adapter::Activity;
-use metrics::{Counter, Gauge, Histogram};
+use metrics::{Counter, Gauge, Histogram, Key};
 
 use self::commands::CommandStats;
 use self::errors::ErrorStats;
@@ -109,6 +109,7 @@ pub(crate) struct Stats {
 impl Stats {
     /// Registers the metrics with the recorder that is installed at this moment.
     pub(crate) fn new(registry: &Registry) -> Self {
+        let histogram = |name| Histogram::from_arc(registry.histogram(&Key::from_static_name(name)));
         Self {
             connections: Count::of(metrics::counter!("raft_proxy_connections_total")),
             rejected: Count::of(metrics::counter!("raft_proxy_rejected_connections_total")),
@@ -127,8 +128,8 @@ impl Stats {
             by_kind: ErrorStats::new(),
             rates: Rates::new(),
             connected: metrics::gauge!("raft_proxy_connected_clients"),
-            writes: metrics::histogram!("raft_proxy_write_duration_seconds"),
-            reads: metrics::histogram!("raft_proxy_read_duration_seconds"),
+            writes: histogram("raft_proxy_write_duration_seconds"),
+            reads: histogram("raft_proxy_read_duration_seconds"),
             expired_before: AtomicU64::new(0),
             evicted_before: AtomicU64::new(0),
             evicted_scripts_before: AtomicU64::new(0),
