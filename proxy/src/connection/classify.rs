@@ -37,7 +37,7 @@ pub(super) enum Action {
 pub(super) enum Kind {
     Write,
     Publish,
-    /// Any command after `MULTI`.
+    /// `MULTI`, and any command after it.
     Queued,
     Blocking,
     PubSub,
@@ -65,7 +65,7 @@ pub(super) fn classify(
         Action::Read(ReadCall { found, spec, database, consistency, request, before, tracks, finds_own_keys })
     };
     match spec.handler {
-        _ if session.transaction.is_some() => Action::Run(Kind::Queued, found),
+        _ if session.transaction.is_some() || spec.name == "multi" => Action::Run(Kind::Queued, found),
         _ if blocking::waits(spec, args) => Action::Run(Kind::Blocking, found),
         _ if spec.group == Group::PubSub && publishes(spec) => Action::Run(Kind::Publish, found),
         _ if spec.group == Group::PubSub => Action::Run(Kind::PubSub, found),

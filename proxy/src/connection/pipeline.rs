@@ -152,7 +152,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match kind {
             Kind::Write => self.add_write(group, call, args, None).await,
             Kind::Publish => Box::pin(self.add_publish(group, call)).await,
-            Kind::Queued => Box::pin(self.queue(group, call, args)).await,
+            Kind::Queued => self.queue(group, call, args).await,
             Kind::Blocking => Box::pin(self.add_blocking(group, call, args)).await,
             Kind::Front => Box::pin(self.add_front(group, call, args)).await,
             Kind::PubSub => {

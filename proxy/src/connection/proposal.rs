@@ -1,7 +1,6 @@
 //! The commands that a connection proposes together: single commands and transactions, in the order of their pipeline.
 
 use adapter::batch::Scope;
-use adapter::command::may_have_large_reply;
 use adapter::{CommandBuffer, StorageError};
 use smallvec::SmallVec;
 
@@ -9,7 +8,7 @@ use smallvec::SmallVec;
 pub(super) const MAX_DEFERRABLE_BYTES: usize = 8 << 20;
 
 /// Commands without their limits.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Proposal {
     /// The commands of each scope before the last, and whether they are a transaction.
     closed: SmallVec<(CommandBuffer, bool), 1>,
@@ -39,7 +38,6 @@ impl Proposal {
 
     /// Appends a transaction, and returns its number of commands.
     pub(super) fn push_transaction(&mut self, commands: CommandBuffer) -> usize {
-        self.may_have_large_reply = self.may_have_large_reply || may_have_large_reply(commands.commands());
         let count = commands.count() as usize;
         if count > 0 {
             for part in [(std::mem::take(&mut self.open), false), (commands, true)] {
@@ -50,32 +48,31 @@ impl Proposal {
         count
     }
 
-    fn into_scopes(self) -> impl Iterator<Item = (CommandBuffer, bool)> {
-        self.closed.into_iter().chain([(self.open, false)])
-    }
-
     /// Encodes the commands as a chain of scopes with the limits of `scope`.
     pub(super) fn encode(self, scope: Scope) -> CommandBuffer {
         let mut all = CommandBuffer::default();
-        for (commands, is_transaction) in self.into_scopes() {
+        for (commands, is_transaction) in self.closed.into_iter().chain([(self.open, false)]) {
             let scoped = commands.in_scope(Scope { is_transaction, is_chained: !all.is_empty(), ..scope });
             if all.is_empty() { all = scoped } else { all.append(&scoped) }
         }
         all
     }
 
-    /// The commands after the first `count`, which must end outside a transaction.
-    pub(super) fn skip(self, count: usize) -> Result<Self, StorageError> {
-        let mut rest = Self { may_have_large_reply: self.may_have_large_reply, ..Self::default() };
-        let mut numbers = 0..;
-        for (commands, is_transaction) in self.into_scopes() {
-            let kept = commands.commands().rewrite(|_| numbers.next() >= Some(count))?;
-            if is_transaction {
-                rest.push_transaction(kept);
-            } else {
-                rest.open.append(&kept);
+    /// The [encoded](Self::encode) commands after the first `count`, which must end outside a transaction.
+    pub(super) fn after(count: usize, encoded: &CommandBuffer) -> Result<Self, StorageError> {
+        let (mut commands, mut args, mut numbers) = (encoded.commands(), Vec::new(), 0..);
+        let (mut rest, mut transaction) = (Self::default(), CommandBuffer::default());
+        while commands.next_into(&mut args)? {
+            if !commands.continues_scope() {
+                rest.push_transaction(std::mem::take(&mut transaction));
+            }
+            if numbers.next() >= Some(count) {
+                let is_transaction = commands.earlier_in_transaction().is_some();
+                let scope = if is_transaction { &mut transaction } else { &mut rest.open };
+                scope.push_in(commands.database(), &args);
             }
         }
+        rest.push_transaction(transaction);
         Ok(rest)
     }
 }

@@ -39,22 +39,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         retry: &mut Retry,
     ) -> Result<Vec<Reply>, Reply> {
         let attempt = std::mem::take(proposal);
-        let copy = (attempt.bytes() <= MAX_DEFERRABLE_BYTES).then(|| attempt.clone());
-        if copy.is_none() && attempt.may_have_large_reply {
+        let (is_deferrable, may_be_large) =
+            (attempt.bytes() <= MAX_DEFERRABLE_BYTES, attempt.may_have_large_reply);
+        if !is_deferrable && may_be_large {
             // There is no second attempt.
             retry.reply_limit = Some(self.caller.shared.config.load().limits.command_memory);
         }
-        let reserved = self.reserve_replies(retry.reply_limit, attempt.may_have_large_reply).await?;
-        let (reply_limit, is_deferrable) = (reserved.filter(|_| copy.is_some()), copy.is_some());
+        let reserved = self.reserve_replies(retry.reply_limit, may_be_large).await?;
+        let reply_limit = reserved.filter(|_| is_deferrable);
         let limits = self.caller.shared.command_limits().await;
         let mut commands = attempt.encode(Scope { is_deferrable, reply_limit, ..Scope::new(limits) });
+        let copy = is_deferrable.then(|| commands.clone());
         if retry.keeps_place && self.caller.shared.cluster_version() >= WITH_KEPT_PLACES {
             commands.keep_place();
         }
         let mut replies = self.store.propose(&mut self.caller, commands, pops).await?;
         if let Some((copy, deferral)) = copy.zip(Deferral::of(&replies)) {
             let Deferral { answered, reply_bytes } = deferral;
-            *proposal = copy.skip(answered).map_err(|_| raft::ProposeError::Unknown.reply())?;
+            *proposal = Proposal::after(answered, &copy).map_err(|_| raft::ProposeError::Unknown.reply())?;
+            proposal.may_have_large_reply = may_be_large;
             retry.keeps_place = answered == 0 && reply_bytes.is_none();
             let next = self.caller.account.next_reply_limit(deferral, replies.len() - answered, reply_limit);
             retry.reply_limit = next.or(retry.reply_limit);

@@ -82,10 +82,6 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("acl", true) => acl::run(context, found.spec.name, args).await,
         ("auth" | "hello", _) => login::run(context, found, args).await,
         ("reset", _) => Ok(handshake::reset(context)),
-        ("multi", _) => {
-            context.session.transaction = Some(Box::default());
-            Ok(Reply::OK)
-        }
         ("unwatch", _) => {
             context.session.watched = Watched::default();
             Ok(Reply::OK)

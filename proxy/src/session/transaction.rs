@@ -6,11 +6,16 @@ use adapter::command::attribution::Attribution;
 use adapter::command::{self, Handler};
 use adapter::{CommandBuffer, Reply, StorageError};
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::eviction::data_limit;
 use crate::local_commands::in_log::{self, LogContext};
 use crate::resp::lookup::Found;
 use crate::users::SessionUser;
+
+/// A transaction starts with room for this many commands and bytes, which most do not exceed.
+const USUAL_COMMANDS: usize = 4;
+const USUAL_BYTES: usize = 256;
 
 /// Commands that wait for `EXEC`.
 #[derive(Default)]
@@ -21,12 +26,14 @@ pub(crate) struct Transaction {
     pub(crate) writes: bool,
     /// Whether any command may grow the data.
     pub(crate) adds_to_data: bool,
+    /// Whether any command may have a large reply.
+    pub(crate) may_have_large_reply: bool,
     /// All commands, in order.
-    pub(crate) queued: Vec<Queued>,
+    pub(crate) queued: SmallVec<Queued, USUAL_COMMANDS>,
     /// The database that the commands queued so far select, if one does.
     pub(crate) selected: Option<u8>,
     /// The originating connection of each storage command, if client-side caching needs it.
-    pub(crate) authors: Vec<Option<Attribution>>,
+    pub(crate) authors: SmallVec<Option<Attribution>, USUAL_COMMANDS>,
     /// A queued command changes the tracking mode, so all later reads are treated as tracked.
     pub(crate) sets_tracking: bool,
     /// A command was rejected, so `EXEC` aborts.
@@ -66,7 +73,12 @@ impl Transaction {
             self.queued.push(Queued::Front(found, args));
             return;
         }
+        if self.data.is_empty() {
+            self.data.reserve(USUAL_BYTES);
+        }
         in_log.push(&mut self.data, args);
+        self.may_have_large_reply =
+            self.may_have_large_reply || command::may_reply_at_length(found.spec, args);
         self.adds_to_data |= data_limit::adds(found.spec, args);
         self.authors.push(author);
         self.queued.push(Queued::Data(found));

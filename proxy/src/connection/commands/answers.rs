@@ -62,7 +62,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 left -= 1;
                 self.socket.reservation = reservation.take_if(|_| left == 0);
                 match step.logged {
-                    0 => Box::pin(self.run_here(step.task, steps, requests)).await?,
+                    0 => self.run_here(step.task, steps, requests).await?,
                     _ => self.answer(step, &mut replies, requests).await?,
                 }
                 if left == 0 && !proposal.is_empty() {
@@ -128,7 +128,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if let Task::Exec(exec) = step.task {
             let own = replies.as_mut().map(|replies| replies.take(step.logged).collect());
             let outcome = own.map_err(|error| error.clone()).and_then(|own| exec.outcome_of(own));
-            return Ok(Box::pin(self.answer_exec(*exec, outcome, requests)).await?);
+            return Ok(self.answer_exec(exec, outcome, requests).await?);
         }
         let mut reply =
             replies.as_mut().map_or_else(|error| error.clone(), |it| it.next().unwrap_or(Reply::Null));
@@ -185,7 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let calls = take_alike(first, later, alike);
                 Box::pin(self.publish_messages(&calls, requests)).await
             }
-            Task::Exec(exec) => Box::pin(self.run_reading_exec(*exec, requests)).await,
+            Task::Exec(exec) => Box::pin(self.run_reading_exec(exec, requests)).await,
             Task::Handover(keys) => {
                 if Box::pin(self.has_waiters(&keys)).await {
                     Box::pin(self.await_handover(keys)).await;

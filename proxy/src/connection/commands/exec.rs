@@ -25,6 +25,7 @@ use super::watch::{revision_calls, revisions_of};
 use crate::connection::caller::Caller;
 use crate::connection::closed::{Closed, Interrupt};
 use crate::connection::counts::Counts;
+use crate::connection::proposal::Proposal;
 use crate::connection::{Connection, script_cache};
 use crate::local_commands::in_log::with_script_limits;
 use crate::resp::Requests;
@@ -94,6 +95,12 @@ impl Exec {
         if self.is_wrapped() { revision::exec(&self.once, &self.watched, &data) } else { Ok(data) }
     }
 
+    /// Appends the [encoded](Self::encode) commands to a proposal, and returns their number.
+    pub(super) fn join(&self, proposal: &mut Proposal, commands: CommandBuffer) -> usize {
+        proposal.may_have_large_reply |= self.transaction.may_have_large_reply || self.is_wrapped();
+        proposal.push_transaction(commands)
+    }
+
     /// Interprets the replies to the [encoded](Self::encode) commands.
     pub(super) fn outcome_of(&self, mut replies: Vec<Reply>) -> Ran {
         if !self.is_wrapped() {
@@ -143,7 +150,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Err(stop) => return Ok(self.add_reply(group, stop.into()).await?),
             };
             self.begin_write(group, commands.bytes().len(), true).await?;
-            logged = group.proposal.push_transaction(commands);
+            logged = exec.join(&mut group.proposal, commands);
         }
         self.counts.set_last(Some(call.found));
         group.push(Task::Exec(exec), logged);
@@ -151,7 +158,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Runs a read-only transaction outside the log, and adds its reply.
-    pub(super) async fn run_reading_exec(&mut self, exec: Exec, requests: &Requests) -> Result<(), Closed> {
+    pub(super) async fn run_reading_exec(
+        &mut self,
+        exec: Box<Exec>,
+        requests: &Requests,
+    ) -> Result<(), Closed> {
         let (began, more) = (Instant::now(), exec.count_queued(&mut self.counts));
         self.counts.add(exec.call.found);
         if exec.has(|spec| spec.name == "eval_ro")
@@ -170,11 +181,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs the proxy's own commands of a transaction whose storage commands have run, and adds its reply.
     pub(super) async fn answer_exec(
         &mut self,
-        exec: Exec,
+        exec: Box<Exec>,
         ran: Ran,
         requests: &Requests,
     ) -> Result<(), Closed> {
-        let Exec { call, mut transaction, said, .. } = exec;
+        let Exec { call, mut transaction, said, .. } = *exec;
         let (exec, mut said) = (call.found, said.into_iter());
         let mut answered = match ran {
             Ok(Some(replies)) => replies.into_iter(),
@@ -204,7 +215,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                         is_early = true;
                         continue;
                     }
-                    self.ask_front(found, &args).await
+                    Box::pin(self.ask_front(found, &args)).await
                 }
             };
             replies.push(reply.unwrap_or(Reply::Null));
@@ -269,7 +280,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 && is_tracking_command(found)
             {
                 let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-                replies.extend(self.ask_front(*found, &args).await);
+                replies.extend(Box::pin(self.ask_front(*found, &args)).await);
             }
         }
         replies

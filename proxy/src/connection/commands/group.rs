@@ -29,6 +29,8 @@ const ENTRY_BYTES: usize = 1024 * 1024;
 /// A group starts with room for its whole pipeline, up to these sizes.
 const MAX_RESERVED_BYTES: usize = 16 * 1024;
 const MAX_RESERVED_STEPS: usize = 128;
+/// Room for the limits, which the log has in addition to a request.
+const SLACK_BYTES: usize = 64;
 
 /// Commands that are admitted, and not answered yet.
 pub(crate) struct Group<'a> {
@@ -95,6 +97,11 @@ impl<'a> Group<'a> {
         self.proposal.bytes() >= ENTRY_BYTES
     }
 
+    /// Whether the last step is a message that bypasses the log.
+    fn ends_in_message(&self) -> bool {
+        matches!(self.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }))
+    }
+
     /// Whether the group needs a commit or a read barrier.
     fn uses_data(&self) -> bool {
         let reads = |step: &Step| matches!(step.task, Task::Read(_) | Task::Exec(_));
@@ -117,10 +124,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Ok(in_log) => in_log.by(author).by_user(&session.user),
             Err(stop) => return Ok(self.add_failure(group, call.found, stop.into()).await?),
         };
-        self.begin_write(group, args.iter().map(|arg| arg.len() + size_of::<u32>()).sum(), false).await?;
+        self.begin_write(group, logged_bytes(args.iter().copied()), false).await?;
         self.counts.set_last(Some(call.found));
         if group.proposal.is_empty() {
-            group.proposal.commands().reserve(group.requests.wire_bytes().min(MAX_RESERVED_BYTES));
+            group
+                .proposal
+                .commands()
+                .reserve(group.requests.wire_bytes().min(MAX_RESERVED_BYTES) + SLACK_BYTES);
         }
         push_command(&mut group.proposal, &in_log, spec, args);
         let blocking = |wait| Task::Blocking(call, Box::new(Pop { place: 0, database, wait }));
@@ -155,8 +165,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Adds a read. Messages before it go through the log, so that it need not wait for them and for a barrier.
     pub(crate) fn add_read(&mut self, group: &mut Group<'_>, call: ReadCall) {
-        let follows_message = matches!(group.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }));
-        if follows_message && call.consistency.is_linearizable() {
+        if group.ends_in_message() && call.consistency.is_linearizable() {
             self.log_steps(group);
         }
         self.counts.set_last(Some(call.found));
@@ -165,7 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Adds `PUBLISH` or `SPUBLISH`. It bypasses the log unless it would then need a round trip of its own.
     pub(crate) async fn add_publish(&mut self, group: &mut Group<'_>, call: Call) -> Result<(), Interrupt> {
-        let follows_message = matches!(group.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }));
+        let follows_message = group.ends_in_message();
         self.counts.set_last(Some(call.found));
         group.push(Task::Publish(call), 0);
         if self.caller.session.subscribed.is_some() {
@@ -221,7 +230,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let Group { requests, steps, proposal, covered } = group;
         let bytes_of = |step: &Step| match &step.task {
             Task::Read(ReadCall { request, .. }) | Task::Publish(Call { request, .. }) => {
-                requests.args(*request).map(|arg| arg.len() + size_of::<u32>()).sum()
+                logged_bytes(requests.args(*request))
             }
             Task::Exec(exec) => exec.bytes(),
             _ => 0,
@@ -272,11 +281,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.publisher.note_logged_message();
             }
             Task::Handover(keys) => proposal.commands().push(&[HANDOVER.as_bytes(), &encode_hashes(keys)]),
-            Task::Exec(exec) => return Ok(proposal.push_transaction(exec.encode(&self.caller)?)),
+            Task::Exec(exec) => {
+                let commands = exec.encode(&self.caller)?;
+                return Ok(exec.join(proposal, commands));
+            }
             Task::Write(_) | Task::Blocking(..) | Task::Local(_) | Task::Reply(_) => return Ok(0),
         }
         Ok(1)
     }
+}
+
+/// The size of arguments in the log.
+fn logged_bytes<'a>(args: impl Iterator<Item = &'a [u8]>) -> usize {
+    args.map(|arg| arg.len() + size_of::<u32>()).sum()
 }
 
 fn push_command(proposal: &mut Proposal, in_log: &LogContext, spec: &Spec, args: &[&[u8]]) {

@@ -31,7 +31,7 @@ impl Effect {
             (None, "ping" | "echo" | "time") | (Some("client"), "id" | "getname" | "setname" | "setinfo") => {
                 Self::None
             }
-            (None, "select" | "multi" | "exec" | "discard" | "unwatch") | (Some("client"), "caching") => {
+            (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching") => {
                 Self::Admission
             }
             _ => Self::Server,

@@ -1,4 +1,4 @@
-//! Queues the commands after `MULTI`, until [`EXEC`](super::exec).
+//! Starts a transaction at `MULTI`, and queues its commands until [`EXEC`](super::exec).
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use crate::connection::Connection;
 use crate::connection::closed::Interrupt;
 use crate::local_commands::databases;
 use crate::local_commands::in_log::{LogContext, script_reads_by_log};
+use crate::resp::lookup::Found;
 use crate::session::Watched;
 use crate::session::transaction::Queued;
 use crate::stats::monitors::{is_shown, written};
@@ -29,7 +30,7 @@ const NO_SHARD_CHANNELS: Reply = Reply::error("ERR SSUBSCRIBE isn't allowed for 
 const UNQUEUED: &[&str] = &["migrate", "psync", "raft.read", "save", "shutdown", "sync"];
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Handles a command after `MULTI`.
+    /// Handles `MULTI`, or a command after it.
     pub(crate) async fn queue(
         &mut self,
         group: &mut Group<'_>,
@@ -47,16 +48,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             (None, "discard") => {
                 self.caller.session.transaction = None;
                 self.caller.session.watched = Watched::default();
-                self.counts.add(found);
-                self.counts.end_group(&self.caller, Duration::ZERO);
+                self.count_instant(found, args);
                 if self.caller.shared.monitors.watch() {
                     self.caller.show_to_monitors(found.spec, args);
                 }
                 Reply::OK
             }
-            (None, "multi") => NESTED,
+            (None, "multi") if self.caller.session.transaction.is_some() => NESTED,
+            (None, "multi") => {
+                self.caller.session.transaction = Some(Box::default());
+                self.count_instant(found, args);
+                Reply::OK
+            }
             (None, "watch") => WATCH_INSIDE,
-            (None, "quit" | "reset") => return self.add_front(group, call, args).await,
+            (None, "quit" | "reset") => return Box::pin(self.add_front(group, call, args)).await,
             (None, name) if UNQUEUED.contains(&name) => return Ok(self.refuse(group, NOT_ALLOWED).await?),
             _ => {
                 let most = self.caller.shared.config.load().limits.query_buffer_bytes;
@@ -107,5 +112,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
         };
         Ok(self.add_reply(group, reply).await?)
+    }
+
+    /// Counts a command that takes no measurable time.
+    fn count_instant(&mut self, found: Found, args: &[&[u8]]) {
+        self.counts.add(found);
+        self.counts.end_group(&self.caller, Duration::ZERO);
+        self.caller.note_if_slow(Duration::ZERO, || args.to_vec(), 0);
     }
 }
