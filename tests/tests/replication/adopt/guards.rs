@@ -107,6 +107,28 @@ fn a_direct_client_prevents_the_switch_and_raises_an_alarm_after_it() {
 }
 
 #[test]
+fn verification_finds_a_key_that_has_grown_or_changed_its_type() {
+    let mut cluster = prepare(&[Engine::StandIn]);
+    // The first page of a collection has 64 elements.
+    let page: String = (0..64).map(|number| format!(" {number}")).collect();
+    let (list, set) = (format!("RPUSH list{page}"), format!("SADD set{page}"));
+    on_kiwi(&cluster, &[&list, &set, "HSET hash f v", "SETRANGE long 5000 x"]);
+    cluster.launch_all();
+    wait_for_counter(&cluster, 0, 41);
+    for (key, change) in [
+        ("list", &["RPUSH list more"][..]),
+        ("set", &["SADD set more"]),
+        ("long", &["APPEND long more"]),
+        ("hash", &["DEL hash", "SET hash v"]),
+    ] {
+        let adopting = adopt_until(&mut cluster, "adoption-copying");
+        on_kiwi(&cluster, change);
+        cluster.signal(0, Signal::SIGCONT);
+        assert_has(adopting.join().unwrap().unwrap_err(), &format!("'{key}' has changed on Kiwi"));
+    }
+}
+
+#[test]
 fn the_dry_run_and_the_adoption_name_the_same_keys() {
     let mut cluster = prepare(&[Engine::StandIn]);
     on_kiwi(&cluster, &["SET __raft_proxy__:mine v", "SET damaged v"]);

@@ -130,6 +130,24 @@ fn a_kiwi_whose_content_differs_is_not_detached() {
 }
 
 #[test]
+fn short_strings_are_verified_together_and_long_ones_alone() {
+    // Over loopback, 128 strings of 4 KiB fill a reply.
+    let lines = ["MSET a 1 b 2", "SETRANGE short 4095 x", "SETRANGE long 4096 x", "HSET hash f v"];
+    let cluster = start(Engine::StandIn, &lines);
+    cluster.settle();
+    let (port, mut kiwi) = (cluster.nodes[0].port, cluster.kiwi(0).connect());
+    let costs = || ["strlen", "pttl", "type"].map(|command| cluster.kiwi(0).cost(command).unwrap());
+    let [lengths, deadlines, types] = costs();
+    assert!(detach_with(port, &["--dry-run"]).status.success());
+    assert_eq!(costs(), [lengths + 1, deadlines, types]);
+    for (damage, undo) in [("SET new 1", "DEL new"), ("HSET hash g v", "HDEL hash g")] {
+        ask::<()>(&mut kiwi, damage).unwrap();
+        assert!(error_of(&detach_with(port, &["--dry-run"])).contains("content differs"), "{damage}");
+        ask::<()>(&mut kiwi, undo).unwrap();
+    }
+}
+
+#[test]
 #[ignore = "make test-all: slow"]
 fn large_sets_are_verified_member_by_member_without_listing_them() {
     engine::on_each_kiwi(|engine| {

@@ -1,5 +1,6 @@
 //! Fingerprints of content, computed alike from Kiwi and from the index, to verify that both have the same.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,16 +8,45 @@ use adapter_api::ImportError;
 use adapter_api::keyspace::Kind;
 use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
-use tokio::sync::mpsc;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-use super::scan::Scanner;
+use super::named::{NamedReader, short_string};
+use super::scan::{Scanner, changed};
 use super::{KEYS_AT_ONCE, KINDS};
 use crate::kiwi::client::Client;
 use crate::kiwi::progress::Progress;
 
 /// Paging through a set takes Kiwi quadratic time, so the members of larger ones are looked up instead.
 const MAX_LISTED_MEMBERS: u64 = 10_000;
+
+/// A key as the index or Kiwi has it.
+pub(super) struct Summary {
+    pub(super) kind: Kind,
+    pub(super) digest: [u128; 2],
+    pub(super) deadline: Option<u64>,
+}
+
+/// The keys that are too large to be read like the others: long strings, and sets whose members are looked up.
+pub(crate) struct LargeKeys {
+    short_string: u64,
+    /// The hashes of their names.
+    names: HashSet<u128>,
+}
+
+impl LargeKeys {
+    pub(crate) fn new(client: &Client) -> Self {
+        Self { short_string: short_string(client.safe_reply()), names: HashSet::new() }
+    }
+
+    /// Adds a string of this many bytes, or a set of this many members, if that is large.
+    pub(crate) fn note(&mut self, kind: Kind, key: &[u8], len: u64) {
+        let is_large = match kind {
+            Kind::String => len > self.short_string,
+            _ => KeyContent::of_large_set(len).is_some(),
+        };
+        self.names.extend(is_large.then(|| xxh3_128(key)));
+    }
+}
 
 /// The fingerprint of a set of keys, in any order.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -26,8 +56,8 @@ pub(crate) struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub(crate) fn add(&mut self, kind: Kind, key: &[u8], content: &KeyContent) {
-        let parts = content.digest().map(u128::to_be_bytes);
+    pub(crate) fn add(&mut self, kind: Kind, key: &[u8], digest: [u128; 2]) {
+        let parts = digest.map(u128::to_be_bytes);
         self.keys += 1;
         self.sum = self.sum.wrapping_add(xxh3_128(&[&[kind.code()], parts.as_flattened(), key].concat()));
     }
@@ -67,7 +97,7 @@ impl KeyContent {
         self.entry(member, &comparable_score(score));
     }
 
-    pub(super) fn digest(&self) -> [u128; 2] {
+    pub(crate) fn digest(&self) -> [u128; 2] {
         [self.ordered.digest128(), self.unordered]
     }
 
@@ -102,34 +132,36 @@ pub(crate) async fn of_kiwi(
     client: &Arc<Client>,
     progress: &Arc<Progress>,
     directory: Arc<Path>,
+    large: &LargeKeys,
 ) -> Result<(Fingerprint, Vec<Bytes>), ImportError> {
-    let (scanner, mut fingerprint) =
-        (Scanner::new(Arc::clone(client), Arc::clone(progress), directory), Fingerprint::default());
-    let add = |read: KeyRead| {
-        read.map(|found| found.iter().for_each(|(kind, key, content)| fingerprint.add(*kind, key, content)))
-    };
-    let reserved = scanner.for_each_key(&KINDS, KEYS_AT_ONCE, read_key, add).await?;
-    Ok((fingerprint, reserved))
-}
-
-type KeyRead = Result<Option<(Kind, Bytes, KeyContent)>, ImportError>;
-
-async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
-    if matches!(kind, Kind::Set | Kind::SortedSet) {
-        let members = scanner.number(if kind == Kind::Set { "SCARD" } else { "ZCARD" }, &key).await?;
-        if let Some(content) = KeyContent::of_large_set(members.unsigned_abs()) {
-            return Ok(Some((kind, key, content)));
+    let scanner = Scanner::new(Arc::clone(client), Arc::clone(progress), directory).without_deadlines();
+    let mut reader = NamedReader::new(scanner, KEYS_AT_ONCE);
+    let (mut fingerprint, mut reserved) = (Fingerprint::default(), Vec::new());
+    for kind in KINDS {
+        let mut keys = reader.scanner.list(Some(kind)).await?;
+        while let Some(page) = keys.next_page()? {
+            let (mut unknown, mut known) = (Vec::new(), Vec::new());
+            for key in page {
+                match (kind, large.names.contains(&xxh3_128(&key))) {
+                    (Kind::String, false) => unknown.push(key),
+                    (Kind::Set | Kind::SortedSet, true) => {
+                        let size = KeyContent::of_large_set(reader.scanner.count(kind, &key).await?);
+                        fingerprint.add(kind, &key, size.unwrap_or_default().digest());
+                    }
+                    _ => known.push((key, kind.into())),
+                }
+            }
+            let (summaries, findings) = reader.summarize(unknown, known).await?;
+            if let Some(key) = findings.changed.first() {
+                return Err(changed(key));
+            }
+            for (key, found) in summaries {
+                fingerprint.add(found.kind, &key, found.digest);
+            }
         }
+        reserved.extend(keys.reserved);
     }
-    let (sender, mut pieces) = mpsc::channel(1);
-    let mut content = KeyContent::default();
-    let hash = async {
-        while let Some(piece) = pieces.recv().await {
-            content.add(piece);
-        }
-    };
-    let (read, ()) = tokio::join!(scanner.key(kind, &key, sender), hash);
-    read.map(|exists| exists.then_some((kind, key, content)))
+    Ok((fingerprint, reserved))
 }
 
 #[cfg(test)]

@@ -58,18 +58,17 @@ fn on_disk<T>(work: impl FnOnce() -> io::Result<T>) -> Result<T, ImportError> {
 
 impl Scanner {
     /// Runs `task` for each client key of these types, up to `at_once` at a time, and passes the results to `collect`.
-    /// Returns the reserved keys.
     pub(super) async fn for_each_key<F>(
         &self,
         kinds: &[Kind],
         at_once: usize,
         task: impl Fn(Self, Kind, Bytes) -> F,
         mut collect: impl FnMut(F::Output) -> Result<(), ImportError>,
-    ) -> Result<Vec<Bytes>, ImportError>
+    ) -> Result<(), ImportError>
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        let (mut running, mut reserved) = (JoinSet::new(), Vec::new());
+        let mut running = JoinSet::new();
         for &kind in kinds {
             let mut keys = self.list(Some(kind)).await?;
             while let Some(page) = keys.next_page()? {
@@ -82,12 +81,11 @@ impl Scanner {
                     running.spawn(task(self.clone(), kind, key));
                 }
             }
-            reserved.extend(keys.reserved);
         }
         while let Some(done) = running.join_next().await {
             collect(done.map_err(|_| ImportError::BrokenOff)?)?;
         }
-        Ok(reserved)
+        Ok(())
     }
 
     /// Lists all keys, or those of one type.

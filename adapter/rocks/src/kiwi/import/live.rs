@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::keys::KeyList;
-use super::named::{Findings, NamedReader};
+use super::named::{Findings, NamedReader, QUEUED_CHUNKS};
 use super::relay::{Held, Notes};
 use super::scan::Scanner;
 use super::{KEYS_AT_ONCE, KiwiImport};
@@ -34,7 +34,6 @@ const MAX_STALLED_ROUNDS: u32 = 8;
 /// The copy fails when direct clients have connected during this many verifications.
 const MAX_VERIFICATIONS: usize = 3;
 const UNSETTLED_PAUSE: Duration = Duration::from_millis(500);
-pub(super) const QUEUED_CHUNKS: usize = 16;
 
 #[async_trait]
 impl LiveSource for KiwiImport {
@@ -143,7 +142,8 @@ impl<'a> LiveCopy<'a> {
 
     async fn copy(&mut self, keys: Vec<Bytes>) -> Result<Findings, ImportError> {
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-        let (read, loaded) = tokio::join!(self.reader.read(keys, sender), self.loader.load(chunks));
+        let (read, loaded) =
+            tokio::join!(self.reader.read(keys, Vec::new(), sender), self.loader.load(chunks));
         let findings = loaded.and(read)?;
         match findings.changed.iter().find(|key| !self.notes.covers(key)) {
             Some(key) => Err(written_directly(key)),

@@ -80,7 +80,7 @@ impl ImportSource for KiwiImport {
     async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
         self.check_unowned().await?;
         let scanner = Scanner::new(Arc::clone(&self.client), Arc::default(), Arc::clone(&self.directory));
-        let mut survey = scanner.survey().await?;
+        let mut survey = scanner.without_deadlines().survey().await?;
         survey.obstacles.extend(Watch::begin(&self.client).await.err().map(|error| error.to_string()));
         Ok(survey)
     }

@@ -1,21 +1,30 @@
 //! Reads given keys of any type from Kiwi. Kiwi's time goes into requests rather than bytes, so strings share an `MGET`.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use adapter_api::clock::unix_ms;
+use adapter_api::keyspace::Kind;
 use adapter_api::{ImportError, Op};
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::scan::{ReadError, Scanner, send};
+use super::fingerprint::{KeyContent, Summary};
+use super::scan::{Expected, ReadError, Scanner, send};
 use crate::kiwi::client::{Request, bulk};
 
 /// The keys of the first `MGET`, and the most of any.
 const FIRST_GROUP: usize = 8;
 const MAX_GROUP: usize = 128;
 const GROUPS_AT_ONCE: usize = 8;
+pub(super) const QUEUED_CHUNKS: usize = 16;
+
+/// The length up to which any group of strings fits into a reply of this size.
+pub(super) fn short_string(safe_reply: usize) -> u64 {
+    (safe_reply / MAX_GROUP) as u64
+}
 
 /// What a read has found besides the content.
 #[derive(Default)]
@@ -42,6 +51,12 @@ impl GroupSize {
     }
 }
 
+/// What remains to be read of a key after `MGET`.
+enum Rest {
+    Deadline,
+    Key(Option<Expected>),
+}
+
 pub(super) struct NamedReader {
     pub(super) scanner: Scanner,
     at_once: usize,
@@ -53,24 +68,27 @@ impl NamedReader {
         Self { scanner, at_once, group: GroupSize { next: FIRST_GROUP, max: MAX_GROUP } }
     }
 
-    /// Sends the chunks that replace each of these distinct keys, or delete it.
+    /// Sends the chunks that replace each of these distinct keys, or delete it. `MGET` is tried on the `unknown` ones.
     pub(super) async fn read(
         &mut self,
-        keys: Vec<Bytes>,
+        unknown: Vec<Bytes>,
+        known: Vec<(Bytes, Expected)>,
         chunks: mpsc::Sender<Op>,
     ) -> Result<Findings, ImportError> {
-        let (strings, keys) = self.read_strings(keys, &chunks).await?;
-        let strings = strings.into_iter().map(|key| (key, true));
-        let mut waiting = keys.into_iter().map(|key| (key, false)).chain(strings);
+        let (strings, others) = self.read_strings(unknown, &chunks).await?;
+        let mut waiting = Vec::from_iter(strings.into_iter().map(|key| (key, Rest::Deadline)));
+        waiting.extend(others.into_iter().map(|key| (key, Rest::Key(None))));
+        waiting.extend(known.into_iter().map(|(key, expected)| (key, Rest::Key(Some(expected)))));
         let (mut running, mut findings) = (JoinSet::new(), Findings::default());
         loop {
-            for (key, is_sent) in waiting.by_ref().take(self.at_once - running.len()) {
+            while running.len() < self.at_once
+                && let Some((key, rest)) = waiting.pop()
+            {
                 let (scanner, chunks, began) = (self.scanner.clone(), chunks.clone(), Instant::now());
                 running.spawn(async move {
-                    let read = if is_sent {
-                        scanner.deadline(&key, chunks).await
-                    } else {
-                        scanner.any_key(&key, chunks).await
+                    let read = match rest {
+                        Rest::Deadline => scanner.deadline(&key, chunks).await,
+                        Rest::Key(expected) => scanner.any_key(&key, expected, chunks).await,
                     };
                     (key, began.elapsed(), read)
                 });
@@ -83,6 +101,17 @@ impl NamedReader {
             }
             findings.slowest = findings.slowest.max((took, key));
         }
+    }
+
+    /// Like [`Self::read`], but returns a summary of each key that exists.
+    pub(super) async fn summarize(
+        &mut self,
+        unknown: Vec<Bytes>,
+        known: Vec<(Bytes, Expected)>,
+    ) -> Result<(HashMap<Bytes, Summary>, Findings), ImportError> {
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+        let (read, found) = tokio::join!(self.read(unknown, known, sender), summaries(chunks));
+        Ok((found, read?))
     }
 
     /// Sends the values that `MGET` returns. Returns their keys, and the others.
@@ -127,10 +156,39 @@ impl NamedReader {
     }
 }
 
+/// Of each key that exists.
+async fn summaries(mut chunks: mpsc::Receiver<Op>) -> HashMap<Bytes, Summary> {
+    let (mut found, mut deadlines) = (HashMap::new(), HashMap::new());
+    while let Some(chunk) = chunks.recv().await {
+        let (key, kind) = match &chunk {
+            Op::New(key) => {
+                found.remove(key);
+                continue;
+            }
+            Op::Deadline(key, at) => {
+                deadlines.insert(key.clone(), *at);
+                continue;
+            }
+            Op::Piece(key, ..) => (key, Kind::String),
+            Op::Fields(key, _) => (key, Kind::Hash),
+            Op::Members(key, _) => (key, Kind::Set),
+            Op::Scores(key, _) => (key, Kind::SortedSet),
+            Op::Elements(key, _) => (key, Kind::List),
+            Op::Vectors(key, _) => (key, Kind::VectorSet),
+        };
+        found.entry(key.clone()).or_insert_with(|| (kind, KeyContent::default())).1.add(chunk);
+    }
+    let summary = |(key, (kind, content)): (Bytes, (Kind, KeyContent))| {
+        let deadline = deadlines.remove(&key);
+        (key, Summary { kind, digest: content.digest(), deadline })
+    };
+    found.into_iter().map(summary).collect()
+}
+
 impl Scanner {
     /// Completes a key whose content has been sent.
     async fn deadline(&self, key: &Bytes, chunks: mpsc::Sender<Op>) -> Result<(), ImportError> {
-        match self.number("PTTL", key).await? {
+        match self.time_left(key).await? {
             -1 => Ok(()),
             left @ 0.. => {
                 send(&chunks, Op::Deadline(key.clone(), unix_ms().saturating_add(left.unsigned_abs()))).await
@@ -139,9 +197,24 @@ impl Scanner {
         }
     }
 
-    async fn any_key(&self, key: &Bytes, chunks: mpsc::Sender<Op>) -> Result<(), ImportError> {
+    /// A key that is not as expected is read again, like an unknown one.
+    async fn any_key(
+        &self,
+        key: &Bytes,
+        expected: Option<Expected>,
+        chunks: mpsc::Sender<Op>,
+    ) -> Result<(), ImportError> {
+        if let Some(expected) = expected {
+            match self.key(expected, key, chunks.clone()).await {
+                Ok(true) => return Ok(()),
+                Ok(false) | Err(ImportError::Changed(_) | ImportError::Unreadable { .. }) => {
+                    send(&chunks, Op::New(key.clone())).await?
+                }
+                Err(error) => return Err(error),
+            }
+        }
         if let Some(kind) = self.kind(key).await?
-            && self.key(kind, key, chunks.clone()).await?
+            && self.key(kind.into(), key, chunks.clone()).await?
         {
             return Ok(());
         }

@@ -40,6 +40,19 @@ impl From<ImportError> for ReadError {
     }
 }
 
+/// What is known of a key before it is read, which saves requests.
+#[derive(Clone, Copy)]
+pub(super) struct Expected {
+    pub(super) kind: Kind,
+    pub(super) len: Option<u64>,
+}
+
+impl From<Kind> for Expected {
+    fn from(kind: Kind) -> Self {
+        Self { kind, len: None }
+    }
+}
+
 /// Reads keys from Kiwi. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Scanner {
@@ -49,6 +62,7 @@ pub(super) struct Scanner {
     pub(super) directory: Arc<Path>,
     answer_timeout: Duration,
     large_reply: usize,
+    reads_deadlines: bool,
     /// Held for a page that takes much memory, or much of Kiwi's time. Kiwi executes one request at a time, so
     /// concurrent ones would only time out.
     pub(super) costly_page: Arc<Mutex<()>>,
@@ -58,7 +72,13 @@ impl Scanner {
     pub(super) fn new(client: Arc<Client>, progress: Arc<Progress>, directory: Arc<Path>) -> Self {
         let answer_timeout = ANSWER_TIMEOUT.min(client.timeout() * 3 / 4);
         let large_reply = client.large_reply();
-        Self { client, progress, directory, answer_timeout, large_reply, costly_page: Arc::default() }
+        let costly_page = Arc::default();
+        Self { client, progress, directory, answer_timeout, large_reply, reads_deadlines: true, costly_page }
+    }
+
+    /// Reads keys as if none had an expiry time.
+    pub(super) fn without_deadlines(self) -> Self {
+        Self { reads_deadlines: false, ..self }
     }
 
     /// Bytes of values to ask for in one reply.
@@ -96,19 +116,24 @@ impl Scanner {
         }
     }
 
+    /// The reply of `PTTL`.
+    pub(super) async fn time_left(&self, key: &[u8]) -> Result<i64, ImportError> {
+        if self.reads_deadlines { self.number("PTTL", key).await } else { Ok(-1) }
+    }
+
     /// Sends a key's content and expiry time. Returns false if the key has expired, or has no elements.
     pub(super) async fn key(
         &self,
-        kind: Kind,
+        expected: Expected,
         key: &Bytes,
         pieces: mpsc::Sender<Op>,
     ) -> Result<bool, ImportError> {
-        let left = self.number("PTTL", key).await?;
+        let left = self.time_left(key).await?;
         if left == -2 {
             return Ok(false);
         }
         let deadline = u64::try_from(left).ok().map(|left| unix_ms().saturating_add(left));
-        match (self.content(kind, key, &pieces).await, deadline) {
+        match (self.content(expected, key, &pieces).await, deadline) {
             (Ok(true), Some(at)) => send(&pieces, Op::Deadline(key.clone(), at)).await.map(|()| true),
             (Err(_), Some(_)) if self.number("EXISTS", key).await? == 0 => {
                 send(&pieces, Op::New(key.clone())).await.map(|()| false)
@@ -117,8 +142,8 @@ impl Scanner {
         }
     }
 
-    /// Returns whether there is any.
-    async fn content(&self, kind: Kind, key: &Bytes, pieces: &mpsc::Sender<Op>) -> Result<bool, ImportError> {
+    /// Kiwi's count of a key's bytes or elements.
+    pub(super) async fn count(&self, kind: Kind, key: &[u8]) -> Result<u64, ImportError> {
         let command = match kind {
             Kind::String => "STRLEN",
             Kind::List => "LLEN",
@@ -130,7 +155,22 @@ impl Scanner {
             Kind::Stream | Kind::Json | Kind::RedisBloom | Kind::ValkeyBloom => "XLEN",
         };
         // Kiwi's count of a set or a sorted set can be negative.
-        let len = u64::try_from(self.number(command, key).await?).unwrap_or(0);
+        Ok(u64::try_from(self.number(command, key).await?).unwrap_or(0))
+    }
+
+    /// Returns whether there is any.
+    async fn content(
+        &self,
+        expected: Expected,
+        key: &Bytes,
+        pieces: &mpsc::Sender<Op>,
+    ) -> Result<bool, ImportError> {
+        let kind = expected.kind;
+        let len = match expected.len {
+            // These are read until Kiwi has no more. The others end at the length, so that must be Kiwi's own.
+            Some(len) if matches!(kind, Kind::Hash | Kind::Set | Kind::SortedSet) => len,
+            _ => self.count(kind, key).await?,
+        };
         self.progress.add_key();
         match Content::of_type(kind.name()) {
             Some(Content::String) => self.string(key, len, pieces).await.map(|()| true),

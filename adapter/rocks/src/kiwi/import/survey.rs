@@ -26,9 +26,9 @@ impl Scanner {
 
     /// Reads every key.
     pub(super) async fn survey(&self) -> Result<ImportSurvey, ImportError> {
-        let measure = |scanner: Self, kind, key| async move {
+        let measure = |scanner: Self, kind: Kind, key| async move {
             let ((sender, mut pieces), mut bytes) = (mpsc::channel(1), 0);
-            let read = scanner.key(kind, &key, sender);
+            let read = scanner.key(kind.into(), &key, sender);
             let count = async {
                 while let Some(piece) = pieces.recv().await {
                     bytes += piece.size() as u64;

@@ -1,18 +1,17 @@
 //! Compares the copy in the index with Kiwi: types, content and expiry times. A difference must be explained by a relayed write or by expiry.
 
-use std::collections::HashMap;
-
 use adapter_api::clock::unix_ms;
 use adapter_api::error::{Outcome, storage_error};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
-use adapter_api::{ImportError, Op, RESERVED, blocking};
+use adapter_api::{ImportError, RESERVED, blocking};
 use adapter_commands::command::vector::{math, visit_all};
 use bytes::Bytes;
-use tokio::sync::mpsc;
 
-use super::fingerprint::KeyContent;
+use super::fingerprint::{KeyContent, Summary};
 use super::keys::PAGE_KEYS;
-use super::live::{LiveCopy, QUEUED_CHUNKS, written_directly};
+use super::live::{LiveCopy, written_directly};
+use super::named::short_string;
+use super::scan::Expected;
 use crate::embedded::keyspace::view::View;
 
 /// Kiwi and the cluster expire a key at slightly different times. One that differs so near its end is copied again.
@@ -21,15 +20,8 @@ const EXPIRY_MARGIN_MS: u64 = 60_000;
 const EXPIRY_PRECISION_MS: u64 = 1000;
 const STRING_STEP: usize = 1 << 20;
 
-/// A key as the index or Kiwi has it.
-struct Summary {
-    kind: Kind,
-    digest: [u128; 2],
-    deadline: Option<u64>,
-}
-
-/// Keys, each with its copy if it has one.
-type Copies = Vec<(Bytes, Option<Summary>)>;
+/// Keys, each with its copy and the length of that, if it has one.
+type Copies = Vec<(Bytes, Option<(Summary, u64)>)>;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Difference {
@@ -85,12 +77,19 @@ impl LiveCopy<'_> {
 
     /// Reads these keys from Kiwi. One that differs from its copy is noted, or fails the adoption.
     async fn compare(&mut self, copies: Copies) -> Result<(), ImportError> {
-        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-        let keys = copies.iter().map(|(key, _)| key.clone()).collect();
-        let (read, found) = tokio::join!(self.reader.read(keys, sender), summaries(chunks));
-        read?;
+        let short = short_string(self.reader.scanner.page_bytes(false));
+        let (mut unknown, mut known) = (Vec::new(), Vec::new());
+        for (key, copied) in &copies {
+            match *copied {
+                Some((Summary { kind, .. }, len)) if kind != Kind::String || len > short => {
+                    known.push((key.clone(), Expected { kind, len: Some(len) }))
+                }
+                _ => unknown.push(key.clone()),
+            }
+        }
+        let (found, _) = self.reader.summarize(unknown, known).await?;
         for (key, copied) in copies {
-            match difference(copied.as_ref(), found.get(&key), unix_ms()) {
+            match difference(copied.as_ref().map(|(copied, _)| copied), found.get(&key), unix_ms()) {
                 Difference::None => {}
                 Difference::Written if !self.notes.covers(&key) => return Err(written_directly(&key)),
                 _ => self.notes.add(key),
@@ -103,35 +102,6 @@ impl LiveCopy<'_> {
         let store = self.import.index.store();
         Ok(blocking(|| read(&View::fixed(&store, 0))).map_err(storage_error)?)
     }
-}
-
-/// Of each key that exists.
-async fn summaries(mut chunks: mpsc::Receiver<Op>) -> HashMap<Bytes, Summary> {
-    let (mut found, mut deadlines) = (HashMap::new(), HashMap::new());
-    while let Some(chunk) = chunks.recv().await {
-        let (key, kind) = match &chunk {
-            Op::New(key) => {
-                found.remove(key);
-                continue;
-            }
-            Op::Deadline(key, at) => {
-                deadlines.insert(key.clone(), *at);
-                continue;
-            }
-            Op::Piece(key, ..) => (key, Kind::String),
-            Op::Fields(key, _) => (key, Kind::Hash),
-            Op::Members(key, _) => (key, Kind::Set),
-            Op::Scores(key, _) => (key, Kind::SortedSet),
-            Op::Elements(key, _) => (key, Kind::List),
-            Op::Vectors(key, _) => (key, Kind::VectorSet),
-        };
-        found.entry(key.clone()).or_insert_with(|| (kind, KeyContent::default())).1.add(chunk);
-    }
-    let summary = |(key, (kind, content)): (Bytes, (Kind, KeyContent))| {
-        let deadline = deadlines.remove(&key);
-        (key, Summary { kind, digest: content.digest(), deadline })
-    };
-    found.into_iter().map(summary).collect()
 }
 
 /// Sets `next` unless this page is the last.
@@ -147,7 +117,7 @@ fn copied_page(index: &dyn Keyspace, from: Point, next: &mut Option<Point>) -> O
     })?;
     let copy = |(key, meta): (Bytes, Meta)| {
         let digest = content_of(index, &key, &meta)?.digest();
-        Ok((key, Some(Summary { kind: meta.kind, digest, deadline: meta.deadline })))
+        Ok((key, Some((Summary { kind: meta.kind, digest, deadline: meta.deadline }, meta.len))))
     };
     keys.into_iter().map(copy).collect()
 }

@@ -11,7 +11,7 @@ use adapter_commands::command::vector::records::Record;
 use super::vectors::Fit;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
-use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent, SMALL_SCORE};
+use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent, LargeKeys, SMALL_SCORE};
 use crate::kiwi::progress::Progress;
 
 /// A key that Kiwi cannot hold, or not in full.
@@ -39,22 +39,25 @@ struct Scanned {
     has_infinite_score: bool,
     has_small_score: bool,
     vector_fit: Fit,
-    /// The members of a set or a sorted set.
-    members: u64,
+    /// The bytes of a string, or the members of a set or a sorted set.
+    len: u64,
 }
 
 impl Scanned {
     fn add(&mut self, kind: Kind, item: Item<'_>) -> Result<(), StorageError> {
         match item {
-            Item::Chunk(chunk) => self.content.bytes(chunk),
+            Item::Chunk(chunk) => {
+                self.content.bytes(chunk);
+                self.len += chunk.len() as u64;
+            }
             Item::Element(element) => self.content.element(element),
             Item::Member(member) => {
                 self.content.entry(member, b"");
-                self.members += 1;
+                self.len += 1;
             }
             Item::Scored(member, score) => {
                 self.content.scored(member, score);
-                self.members += 1;
+                self.len += 1;
                 self.has_infinite_score |= score.is_infinite();
                 self.has_small_score |= score.abs() < SMALL_SCORE;
             }
@@ -79,6 +82,7 @@ pub(super) struct Inventory<'p> {
     pub(super) fingerprint: Fingerprint,
     /// The deadlines of those keys.
     pub(super) deadlines: Vec<(Vec<u8>, u64)>,
+    pub(super) large_keys: LargeKeys,
     pub(super) exports: Vec<Export>,
     /// The sets and sorted sets of which the fingerprint has only the size.
     pub(super) large_sets: Vec<(Kind, Vec<u8>)>,
@@ -95,9 +99,10 @@ pub(super) struct Inventory<'p> {
 }
 
 impl<'p> Inventory<'p> {
-    pub(super) fn new(databases: Databases, progress: &'p Progress) -> Self {
+    pub(super) fn new(databases: Databases, large_keys: LargeKeys, progress: &'p Progress) -> Self {
         Self {
             progress,
+            large_keys,
             large_sets: Vec::new(),
             inexact_sets: Vec::new(),
             fingerprint: Fingerprint::default(),
@@ -117,7 +122,7 @@ impl<'p> Inventory<'p> {
     }
 
     fn add_key(&mut self, head: KeyHead, key: Vec<u8>, scanned: Scanned) {
-        let Scanned { content, field_deadline, has_infinite_score, has_small_score, vector_fit, members } =
+        let Scanned { content, field_deadline, has_infinite_score, has_small_score, vector_fit, len } =
             scanned;
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
@@ -126,13 +131,14 @@ impl<'p> Inventory<'p> {
         let has_vectors = head.kind == Kind::VectorSet && vector_fit != Fit::Nothing;
         let is_on_kiwi = self.database == 0 && (has_vectors || !head.kind.has_records());
         if is_on_kiwi {
+            self.large_keys.note(head.kind, &key, len);
             if has_vectors {
                 self.vector_sets.push(key.clone());
-            } else if let Some(size) = KeyContent::of_large_set(members) {
-                self.fingerprint.add(head.kind, &key, &size);
+            } else if let Some(size) = KeyContent::of_large_set(len).filter(|_| head.kind != Kind::String) {
+                self.fingerprint.add(head.kind, &key, size.digest());
                 self.large_sets.push((head.kind, key.clone()));
             } else {
-                self.fingerprint.add(head.kind, &key, &content);
+                self.fingerprint.add(head.kind, &key, content.digest());
             }
             self.inexact_sets.extend(has_small_score.then(|| key.clone()));
             self.deadlines.extend(head.deadline.map(|deadline| (key.clone(), deadline)));

@@ -31,7 +31,7 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::kiwi::client::{Request, RequestPacker};
-use crate::kiwi::import::fingerprint;
+use crate::kiwi::import::fingerprint::{self, LargeKeys};
 use crate::kiwi::snapshot_values::SnapshotValues;
 
 /// The wait for a run that is being applied.
@@ -180,7 +180,8 @@ impl Worker {
         }
         let running = self.control.progress.begin("it is being detached, step 1 of 3 (reading the index)");
         let has_plain_names = state.databases.id(0) == 0;
-        let mut inventory = Inventory::new(state.databases, &self.control.progress);
+        let mut inventory =
+            Inventory::new(state.databases, LargeKeys::new(&self.client), &self.control.progress);
         walk(view, &mut inventory).map_err(text)?;
         drop(running);
         let exported_keys = inventory.exports.len() as u64;
@@ -232,7 +233,8 @@ impl Worker {
         let progress = &self.control.progress;
         let _running = progress.begin("it is being detached, step 2 of 3 (comparing)");
         failpoint::reached("detach-verifying");
-        let reading = fingerprint::of_kiwi(&self.client, progress, Arc::clone(directory));
+        let reading =
+            fingerprint::of_kiwi(&self.client, progress, Arc::clone(directory), &inventory.large_keys);
         let (found, reserved) = self.runtime.block_on(reading).map_err(text)?;
         if found == inventory.fingerprint
             && self.has_all_members(view, &inventory.large_sets).map_err(text)?
