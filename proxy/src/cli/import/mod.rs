@@ -31,7 +31,7 @@ use serde_json::json;
 use self::rehearsal::Rehearsal;
 use self::sender::Writers;
 use self::source::Source;
-pub(super) use self::staged::Import;
+pub(super) use self::staged::{Import, ImportReader};
 use self::survey::Survey;
 pub(super) use self::survey::run_on_no_data;
 use self::target::Target;

@@ -1,5 +1,7 @@
 //! A copy that the cluster serves only once it is complete (`RAFT.IMPORT`).
 
+use bytes::Bytes;
+
 use super::super::failure::Failure;
 use super::connection::ask;
 use super::sender::{Sender, Session, Writers};
@@ -10,6 +12,19 @@ pub(in crate::cli) struct Import {
     writers: Writers,
     /// The session of reads. They do not use up their sequence number.
     reader: Session,
+}
+
+/// Reads an unfinished import over any connection.
+#[derive(Clone)]
+pub(in crate::cli) struct ImportReader {
+    session: Bytes,
+}
+
+impl ImportReader {
+    /// Makes a read see the new copy, including keys that have expired in it.
+    pub(in crate::cli) fn wrap(&self, call: Call) -> Call {
+        ["RAFT.ONCE".into(), self.session.clone(), "1".into()].into_iter().chain(call).collect()
+    }
 }
 
 fn step(action: &'static str, replaces: bool) -> Call {
@@ -49,9 +64,8 @@ impl Import {
         self.writers.send(fill)
     }
 
-    /// Makes a read see the new copy, including keys that have expired in it.
-    pub(in crate::cli) fn wrap(&self, call: Call) -> Call {
-        [vec!["RAFT.ONCE".into(), self.reader.id.clone(), "1".into()], call].concat()
+    pub(in crate::cli) fn reader(&self) -> ImportReader {
+        ImportReader { session: self.reader.id.clone() }
     }
 
     /// The replies to reads of the new copy. An error reply is a failure.
@@ -60,9 +74,9 @@ impl Import {
         database: u8,
         calls: impl IntoIterator<Item = Call>,
     ) -> Result<Vec<Value>, Failure> {
-        let mut client = self.reader.client();
+        let (mut client, reader) = (self.reader.client(), self.reader());
         client.database = database.into();
-        ask(&mut client, &calls.into_iter().map(|call| self.wrap(call)).collect::<Vec<_>>())
+        ask(&mut client, &calls.into_iter().map(|call| reader.wrap(call)).collect::<Vec<_>>())
     }
 
     /// Drops the old data, and serves the new.

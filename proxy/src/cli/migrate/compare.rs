@@ -3,7 +3,8 @@
 //! A key that differs may only have changed between the two reads. It is read again in later rounds, and counts as
 //! different if it never matches and never changes on its source. A target that follows then gets a new copy of it.
 
-use std::thread::sleep;
+use std::sync::mpsc;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -20,6 +21,8 @@ const BUSY_ROUNDS: usize = 3;
 const ROUNDS: usize = 12;
 const BETWEEN_ROUNDS: Duration = Duration::from_millis(50);
 const BATCH: usize = 128;
+/// The pages that are compared at once. Each takes several round trips to both sides, and has its own connections.
+const PAGES_AT_ONCE: usize = 4;
 /// A key that expires this soon may be gone on one side only, because clocks differ.
 const EXPIRING_MS: u128 = 10_000;
 const SHOWN_KEYS: usize = 10;
@@ -51,19 +54,7 @@ pub(super) struct Unsettled {
 
 /// Compares the functions and all keys of the sources.
 pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unsettled, Failure> {
-    let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
-    migration.walk(|migration, place, keys| {
-        compared += keys.len();
-        let mut batch: Vec<Suspect> = keys.into_iter().map(|key| Suspect::new(place, key)).collect();
-        read_sources(migration, &mut batch)?;
-        batch.iter_mut().for_each(|suspect| suspect.has_changed = false);
-        suspects.extend(unmatched(migration, batch)?);
-        if reported.elapsed() >= REPORT {
-            println!("Comparing: {compared} keys so far");
-            reported = Instant::now();
-        }
-        Ok(())
-    })?;
+    let (compared, mut suspects) = first_round(migration)?;
     let mut unsettled =
         Unsettled { busy: settle(migration, &mut suspects, is_following)?, copied: Vec::new() };
     if is_following {
@@ -78,6 +69,44 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Unset
     let busy = unsettled.busy.len() + unsettled.copied.len();
     println!("Compared {compared} keys: none differs, and {busy} change too often to tell.");
     Ok(unsettled)
+}
+
+/// Reads every key from both sides. Returns how many there are, and those that do not match.
+fn first_round(migration: &mut Migration) -> Result<(usize, Vec<Suspect>), Failure> {
+    let (mut suspects, mut compared, mut reported) = (Vec::new(), 0, Instant::now());
+    // Holds the connections that are idle, each with the result of its last page.
+    let (release, idle) = mpsc::channel();
+    for _ in 0..PAGES_AT_ONCE {
+        let _ = release.send((migration.clone(), Ok::<_, Failure>(Vec::new())));
+    }
+    thread::scope(|scope| {
+        migration.walk(|_, place, keys| {
+            let (mut connections, result) = idle.recv().map_err(Failure::because("the comparison"))?;
+            suspects.append(&mut result?);
+            compared += keys.len();
+            let release = &release;
+            scope.spawn(move || {
+                let result = compare_page(&mut connections, place, keys);
+                let _ = release.send((connections, result));
+            });
+            if reported.elapsed() >= REPORT {
+                println!("Comparing: {compared} keys so far");
+                reported = Instant::now();
+            }
+            Ok(())
+        })
+    })?;
+    for (_, result) in idle.try_iter() {
+        suspects.append(&mut result?);
+    }
+    Ok((compared, suspects))
+}
+
+fn compare_page(migration: &mut Migration, place: Place, keys: Vec<Bytes>) -> Result<Vec<Suspect>, Failure> {
+    let mut page: Vec<Suspect> = keys.into_iter().map(|key| Suspect::new(place, key)).collect();
+    read_sources(migration, &mut page)?;
+    page.iter_mut().for_each(|suspect| suspect.has_changed = false);
+    unmatched(migration, page)
 }
 
 /// Leaves only the different keys in `suspects`, and returns the busy ones.
@@ -246,6 +275,26 @@ mod tests {
                 commands.try_iter().any(|command| command == "RAFT.FOLLOW REPLACE 0 k 9 OK"),
                 lag > ROUNDS
             );
+        }
+    }
+
+    #[test]
+    fn a_difference_or_an_error_in_any_page_is_found() {
+        const PAGES: usize = 2 * PAGES_AT_ONCE + 1;
+        let source = |command: &str| {
+            let page: usize = command.strip_prefix("SCAN ")?.split(' ').next()?.parse().ok()?;
+            Some(format!("*2\r\n+{}\r\n*1\r\n+k{page}\r\n", (page + 1) % PAGES))
+        };
+        for page in 0..PAGES {
+            let key = format!("k{page}");
+            let with = |reply: &'static str| {
+                let asked = format!("PEXPIRETIME {key}");
+                let target = move |command: &str| (command == asked).then(|| reply.to_owned());
+                first_round(&mut migration(source, target))
+            };
+            let (compared, suspects) = with(":9\r\n").unwrap();
+            assert_eq!((compared, keys_of(&suspects)), (PAGES, vec![key.clone().into()]));
+            assert!(with("-ERR broken\r\n").is_err_and(|error| error.to_string().contains(&key)));
         }
     }
 

@@ -116,7 +116,8 @@ pub(super) fn command() -> Command {
         .args(login())
 }
 
-/// The sources and the target of a migration.
+/// The sources and the target of a migration. A clone has its own connections.
+#[derive(Clone)]
 struct Migration {
     sources: Sources,
     dialect: dialect::Dialect,

@@ -110,9 +110,10 @@ impl<'a> Reader<'a> {
         sink: &mut Sink<'_>,
     ) -> Result<(), Failure> {
         let calls: Vec<Vec<Call>> = self.0.iter().map(Reading::calls).collect();
-        let mut rest = &ask(&calls.concat())?[..];
-        for (index, (reading, calls)) in self.0.iter_mut().zip(&calls).enumerate() {
-            let (Some(page), Some(replies)) = (reading.pages.pop(), rest.split_off(..calls.len())) else {
+        let counts: Vec<usize> = calls.iter().map(Vec::len).collect();
+        let mut rest = &ask(&Vec::from_iter(calls.into_iter().flatten()))?[..];
+        for (index, (reading, count)) in self.0.iter_mut().zip(counts).enumerate() {
+            let (Some(page), Some(replies)) = (reading.pages.pop(), rest.split_off(..count)) else {
                 continue;
             };
             reading.absorb(page, replies, &mut |piece| sink(index, piece))?;

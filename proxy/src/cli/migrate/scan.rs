@@ -30,7 +30,7 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
     }
     let import = Import::begin(&migration.target.client.endpoints, plan.erases)?;
     let copied = copy(migration, &import, plan.keys);
-    migration.target.import = Some(import);
+    migration.target.import = Some(import.reader());
     if let Err(failure) = copied.and_then(|walked| verify(migration, walked, args)) {
         match migration.target.call(&["RAFT.IMPORT", "DISCARD"]) {
             Ok(_) => eprintln!("The copy is discarded, and the cluster has its old data."),
@@ -40,7 +40,8 @@ pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> 
         }
         return Err(failure);
     }
-    migration.target.import.take().map(Import::finish).transpose()?;
+    migration.target.import = None;
+    import.finish()?;
     if is_final {
         confirm(args, &format!("Cut over? Note: {}.", plan.fence.plan()))?;
         plan.fence.raise(&mut migration.sources)?;

@@ -12,6 +12,7 @@ use super::server::Server;
 use crate::cli::Failure;
 use crate::resp::client::Call;
 
+#[derive(Clone)]
 pub(super) struct Selected {
     pub(super) selection: Selection,
     /// The keys that have been listed as skipped.

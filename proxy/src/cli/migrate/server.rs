@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::kvrocks::Kvrocks;
 use crate::cli::Failure;
-use crate::cli::import::Import;
+use crate::cli::import::ImportReader;
 use crate::resp::client::{Call, Client, Endpoints, Login, Value};
 
 /// Builds the command `name key rest...`.
@@ -18,12 +18,13 @@ pub(super) fn keyed(name: &'static str, key: &Bytes, rest: &[&str]) -> Call {
 }
 
 /// Its client repeats commands after a failure, so all of them must be idempotent.
+#[derive(Clone)]
 pub(super) struct Server {
     pub(super) client: Client,
     /// None for other products.
     pub(super) kvrocks: Option<Kvrocks>,
     /// The unfinished copy on the target, which its reads then see.
-    pub(super) import: Option<Import>,
+    pub(super) import: Option<ImportReader>,
 }
 
 /// The fields of `INFO`.

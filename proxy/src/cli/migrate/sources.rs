@@ -8,6 +8,7 @@ use super::server::{Info, Server};
 use crate::cli::Failure;
 use crate::resp::client::Value;
 
+#[derive(Clone)]
 pub(super) struct Sources {
     pub(super) servers: Vec<Server>,
     /// The slots of each primary by its address; empty without a Redis Cluster.

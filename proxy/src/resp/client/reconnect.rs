@@ -90,6 +90,13 @@ pub(crate) struct Client {
     open: Option<(Connection, u64)>,
 }
 
+/// A clone opens its own connection.
+impl Clone for Client {
+    fn clone(&self) -> Self {
+        Self { database: self.database, ..Self::new(self.endpoints.clone()) }
+    }
+}
+
 impl Client {
     /// Connects when it is first used.
     pub(crate) fn new(endpoints: Endpoints) -> Self {

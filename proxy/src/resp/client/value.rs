@@ -65,8 +65,8 @@ pub(crate) fn read_line(input: &mut impl BufRead) -> io::Result<String> {
             return Err(closed());
         }
     }
-    let line = line.strip_suffix(b"\r\n").ok_or_else(not_resp)?;
-    Ok(String::from_utf8_lossy(line).into_owned())
+    line.truncate(line.strip_suffix(b"\r\n").ok_or_else(not_resp)?.len());
+    Ok(String::from_utf8_lossy_owned(line))
 }
 
 /// Like [`read_value`], but rejects another protocol at its first byte, without waiting for the end of a line.
@@ -89,9 +89,10 @@ pub(crate) fn read_value(input: &mut impl BufRead, depth: usize) -> io::Result<V
         ),
         "$" | "*" if rest == "-1" => Value::Null,
         "$" => {
-            // Memory is reserved as the bytes arrive, not as they are announced.
-            let (mut bytes, mut end) = (Vec::new(), [0; 2]);
-            input.by_ref().take(length()?).read_to_end(&mut bytes)?;
+            // Beyond the size of a line, memory is reserved as the bytes arrive, not as they are announced.
+            let length = length()?;
+            let (mut bytes, mut end) = (Vec::with_capacity(length.min(MAX_LINE_BYTES) as usize), [0; 2]);
+            input.by_ref().take(length).read_to_end(&mut bytes)?;
             input.read_exact(&mut end)?;
             if end != *b"\r\n" {
                 return Err(not_resp());
