@@ -12,6 +12,9 @@ use crate::embedded::db::schema::Family;
 
 /// Bloom filter bits per key: a false positive rate of about 1 %.
 const FILTER_BITS: f64 = 10.0;
+/// The same for records: about 0.1 %. A run waits for its slowest look-up, and each look-up asks several files, so at 1 %
+/// most runs on a slow disk would wait for a second read.
+const RECORD_FILTER_BITS: f64 = 16.0;
 /// The size of index and filter partitions, bytes.
 const METADATA_BLOCK: usize = 4096;
 /// Archived values are only read in order, and larger blocks compress better.
@@ -56,7 +59,7 @@ pub(super) fn database(config: &Storage, geometry: Geometry) -> Options {
 pub(crate) fn temporary() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
-    options.set_block_based_table_factory(&table(&Cache::new_lru_cache(2 << 20)));
+    options.set_block_based_table_factory(&table(&Cache::new_lru_cache(2 << 20), FILTER_BITS));
     options.set_write_buffer_size(4 << 20);
     options.set_max_bytes_for_level_base(16 << 20);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -71,10 +74,10 @@ fn table_cache_shard_bits(open_files: usize) -> i32 {
 }
 
 /// The options of table files whose indexes and filters count against `cache`.
-fn table(cache: &Cache) -> BlockBasedOptions {
+fn table(cache: &Cache, filter_bits: f64) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
-    table.set_bloom_filter(FILTER_BITS, false);
+    table.set_bloom_filter(filter_bits, false);
     table.set_whole_key_filtering(true);
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
@@ -91,7 +94,7 @@ fn table(cache: &Cache) -> BlockBasedOptions {
 
 /// The options of one column family; all share one block cache.
 pub(super) fn family(geometry: Geometry, family: Family, cache: &Cache) -> Result<Options, Error> {
-    let mut table = table(cache);
+    let mut table = table(cache, if family == Family::Meta { RECORD_FILTER_BITS } else { FILTER_BITS });
     if family == Family::State {
         table.set_block_size(ARCHIVE_BLOCK);
     }
