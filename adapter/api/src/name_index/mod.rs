@@ -38,7 +38,7 @@ const LOOKUP_COST: usize = 8;
 /// Whenever a search has read this many keys into the index, it visits a whole partition, which ends a page of `SCAN`.
 const MAX_SKIPPED_KEYS: usize = 32 * 1024;
 /// The `valid_from` of a partition for which there was no room.
-const NEVER: CommitCount = CommitCount(u64::MAX);
+const NEVER: CommitCount = CommitCount::NEWEST;
 
 /// A callback that receives a key's point, the key, and its metadata unless it has expired.
 pub type StoredKeyVisitor<'v> = dyn FnMut(Point, &[u8], Option<Meta>) -> Flow + 'v;
@@ -65,9 +65,19 @@ pub trait StoredKeys {
     }
 }
 
-/// A number of commits.
+/// A number of commits. Each cache counts those that are reported to it, so only its own counts can be compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CommitCount(u64);
+
+impl CommitCount {
+    /// More than any count. For a reader that keeps runs from being committed.
+    pub const NEWEST: Self = Self(u64::MAX);
+
+    /// The count after one more commit.
+    pub const fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
 
 /// A search of one database.
 #[derive(Clone, Copy, Debug)]
@@ -146,7 +156,7 @@ impl NameIndex {
     /// its database and whether it exists afterwards. They are not iterated while there is no index.
     pub fn begin_commit<'k>(&self, changes: impl Iterator<Item = (u64, &'k [u8], bool)>) {
         let State { begun, databases } = &mut *self.lock();
-        begun.0 += 1;
+        *begun = begun.next();
         if databases.is_empty() {
             return;
         }

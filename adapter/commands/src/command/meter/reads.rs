@@ -64,8 +64,10 @@ impl<'m, K: Deref<Target: Keyspace>> Limited<'m, K> {
     /// Charges an element that consists of `values` strings, before the visitor sees it.
     #[inline]
     fn element(&self, values: u64, len: usize) -> Flow {
-        let held = (values * VALUE_OVERHEAD + len as u64) / self.keeps_one_in.get();
-        let fits = self.is_prepaid.get() || self.work(1, len).is_ok() && self.meter.hold(held).is_ok();
+        let (bytes, one_in) = (values * VALUE_OVERHEAD + len as u64, self.keeps_one_in.get());
+        // A command that streams holds nothing, and a division would take longer than its work on the element.
+        let holds = || bytes < one_in || self.meter.hold(bytes / one_in).is_ok();
+        let fits = self.is_prepaid.get() || self.work(1, len).is_ok() && holds();
         if fits { Flow::Continue(()) } else { Flow::Break(()) }
     }
 

@@ -1,6 +1,7 @@
 //! Merging the effects in memory with the rows beneath them, in key order.
 
 use std::cmp::Ordering;
+use std::ops::ControlFlow;
 
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::Direction;
@@ -81,46 +82,60 @@ impl<'a, B: Base> Merge<'a, B> {
     /// Returns the key at which the visitor stopped, if it did.
     pub(super) fn run(&mut self, visit: &mut Visitor<'_>) -> Outcome<Option<KeyBuf>> {
         let direction = self.direction;
-        let order = |left: &[u8], right: &[u8]| match direction {
-            Direction::Forward => compare(left, right),
-            Direction::Backward => compare(right, left),
-        };
         loop {
             // Of equal keys, `min_by` returns the first: the newest.
             let heads = self.layers.iter().filter_map(|layer| layer.current);
-            let above = heads.min_by(|one, other| order(one.0.bytes(), other.0.bytes()));
-            let below = self.stored.as_ref().and_then(B::item);
-            if below.is_none()
-                && let Some(ended) = &self.stored
-            {
-                if ended.is_incomplete() {
-                    return Err(Stop::Pending);
-                }
-                self.stored = None;
-                continue;
-            }
-            let (first, key, value) = match (above, below) {
-                (None, None) => return Ok(None),
-                (None, Some((key, value))) => (Ordering::Greater, key, Some(value)),
-                (Some((key, effect)), None) => (Ordering::Less, key.bytes(), effect.value.as_deref()),
-                (Some((key, effect)), Some((other, value))) => match order(key.bytes(), other) {
-                    Ordering::Greater => (Ordering::Greater, other, Some(value)),
-                    first => (first, key.bytes(), effect.value.as_deref()),
-                },
+            let above = heads.min_by(|one, other| order(direction, one.0.bytes(), other.0.bytes()));
+            let is_hidden = match self.visit_stored(above.map(|(key, _)| key.bytes()), visit)? {
+                ControlFlow::Break(key) => return Ok(Some(key)),
+                ControlFlow::Continue(is_hidden) => is_hidden,
             };
-            match value {
+            let Some((passed, effect)) = above else { return Ok(None) };
+            let key = passed.bytes();
+            match effect.value.as_deref() {
                 Some(value) if visit(key, value)?.is_break() => return Ok(Some(KeyBuf::from(key))),
                 Some(_) => self.visited += 1,
                 None => self.skipped += 1,
             }
-            if let Some(cursor) = self.stored.as_mut().filter(|_| first.is_ge()) {
+            if let Some(cursor) = self.stored.as_mut().filter(|_| is_hidden) {
                 cursor.advance()?;
             }
-            if let Some((passed, _)) = above.filter(|_| first.is_le()) {
-                let is_at =
-                    |layer: &&mut LayerCursor<'_>| layer.current.is_some_and(|(key, _)| key == passed);
-                self.layers.iter_mut().filter(is_at).for_each(|layer| layer.advance(direction));
-            }
+            let is_at = |layer: &&mut LayerCursor<'_>| layer.current.is_some_and(|(key, _)| key == passed);
+            self.layers.iter_mut().filter(is_at).for_each(|layer| layer.advance(direction));
         }
+    }
+
+    /// Visits the base up to a key. Returns the key at which the visitor stopped, or else whether the base is at that key.
+    fn visit_stored(
+        &mut self,
+        end: Option<&[u8]>,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<ControlFlow<KeyBuf, bool>> {
+        let Some(cursor) = &mut self.stored else { return Ok(ControlFlow::Continue(false)) };
+        while let Some((key, value)) = cursor.item() {
+            let place = end.map_or(Ordering::Less, |end| order(self.direction, key, end));
+            if place.is_ge() {
+                return Ok(ControlFlow::Continue(place.is_eq()));
+            }
+            if visit(key, value)?.is_break() {
+                return Ok(ControlFlow::Break(KeyBuf::from(key)));
+            }
+            self.visited += 1;
+            cursor.advance()?;
+        }
+        if cursor.is_incomplete() {
+            return Err(Stop::Pending);
+        }
+        self.stored = None;
+        Ok(ControlFlow::Continue(false))
+    }
+}
+
+/// Compares keys in the order of a scan.
+#[inline]
+fn order(direction: Direction, left: &[u8], right: &[u8]) -> Ordering {
+    match direction {
+        Direction::Forward => compare(left, right),
+        Direction::Backward => compare(right, left),
     }
 }

@@ -84,6 +84,7 @@ impl<'a> Value<'a> {
     }
 
     /// Decodes the deadline of a field, if it has one, and its value.
+    #[inline(always)]
     pub(crate) fn decode_timed(bytes: &'a [u8]) -> Outcome<(Option<u64>, Self)> {
         let (tag, mut rest) = bytes.split_first().ok_or_else(|| damaged("a value"))?;
         let deadline = match tag & TIMED_FLAG {

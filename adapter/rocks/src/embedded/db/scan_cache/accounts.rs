@@ -1,14 +1,14 @@
-//! Which parts deserve a copy, and the changes and the memory of those that have one. Costs are in scanned rows.
+//! Which parts deserve a copy, and the rows and the memory of those that have one. Costs are in scanned rows.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter_api::bytes_hash::BytesHash;
+use adapter_api::name_index::CommitCount;
 use rocksdb::Cache;
 use smallvec::SmallVec;
 
-use super::CommitCount;
 use super::part::Part;
 use super::rows::SortedRows;
 use crate::embedded::db::effects::{Effect, Effects};
@@ -21,8 +21,12 @@ pub(super) const SEEK: u64 = 16;
 pub(super) const WRITE: u64 = 24;
 /// The least credit that a copy needs.
 pub(super) const MIN_PRICE: u64 = 4096;
-/// A copy is dropped when its changes exceed its own size, or this, bytes. A commit clones them if a reader is using them.
-pub(super) const MAX_CHANGED_BYTES: usize = 1 << 20;
+/// A copy is dropped after this many written rows for which there was no credit.
+pub(super) const MAX_UNPAID_WRITES: u64 = 8192;
+/// A copy is abandoned if the changes while it is read exceed this, bytes.
+pub(super) const MAX_CHANGED_BYTES: usize = 8 << 20;
+/// A copy reserves its size again for growth, up to this, bytes.
+pub(super) const MAX_HEADROOM: usize = 1 << 20;
 /// After this many new accounts, those that have neither a copy nor a request for one are closed.
 pub(super) const MAX_NEW_ACCOUNTS: usize = 1024;
 /// A part must earn its price in this time to get or keep a copy.
@@ -48,16 +52,18 @@ struct Account {
 }
 
 struct Copy {
-    /// The rows as of the commit at which the copy began; none while they are read.
-    rows: Option<Arc<SortedRows>>,
-    /// All writes since then.
-    changes: Arc<Effects>,
-    changed_bytes: usize,
-    max_changed_bytes: usize,
-    /// That commit, or the last one that wrote to the part.
+    content: Content,
+    unpaid_writes: u64,
+    /// The commit at which the copy began, or the last one that wrote to the part.
     valid_from: CommitCount,
     /// Taken from the block cache, bytes.
     reserved: usize,
+}
+
+enum Content {
+    /// The rows are being read. These are the writes since the copy began, and their size.
+    Changes(Effects, usize),
+    Rows(Arc<SortedRows>),
 }
 
 /// The memory that the block cache, the copies and the name index share, in bytes.
@@ -79,17 +85,49 @@ impl Memory {
         self.block_cache.set_capacity((self.capacity - self.reserved).saturating_sub(self.name_index));
     }
 
+    fn room(&self) -> usize {
+        self.capacity / 2 - self.reserved
+    }
+
+    /// Sets the reservation of a copy for rows of this size. Returns false if there is no room.
+    fn reserve(&mut self, copy: &mut Copy, bytes: usize) -> bool {
+        let reserved = with_headroom(bytes);
+        let fits = reserved <= self.room() + copy.reserved;
+        if fits {
+            self.set_reserved(self.reserved - copy.reserved + reserved);
+            copy.reserved = reserved;
+        }
+        fits
+    }
+
     fn release(&mut self, account: &mut Account) {
         if let Some(copy) = account.copy.take() {
             account.credit = 0;
             self.set_reserved(self.reserved - copy.reserved);
         }
     }
+
+    /// Changes an account's copy, if it has one. Drops it if `change` returns false, or if it has outgrown the room.
+    fn update(&mut self, account: &mut Account, change: impl FnOnce(&mut Copy) -> bool) {
+        let Some(copy) = &mut account.copy else { return };
+        let is_kept = change(copy)
+            && match &copy.content {
+                // Resizing the block cache takes all of its locks, so small changes keep their reservation.
+                Content::Rows(rows) => {
+                    let bytes = rows.size();
+                    (bytes..=2 * with_headroom(bytes)).contains(&copy.reserved) || self.reserve(copy, bytes)
+                }
+                Content::Changes(_, bytes) => *bytes <= MAX_CHANGED_BYTES,
+            };
+        if !is_kept {
+            self.release(account);
+        }
+    }
 }
 
-/// The memory to reserve for rows of this size and their changes.
-pub(super) fn with_changes(bytes: usize) -> usize {
-    bytes + bytes.min(MAX_CHANGED_BYTES)
+/// The memory to reserve for rows of this size.
+pub(super) fn with_headroom(bytes: usize) -> usize {
+    bytes + bytes.min(MAX_HEADROOM)
 }
 
 impl Accounts {
@@ -104,23 +142,23 @@ impl Accounts {
         }
     }
 
-    fn get(&mut self, part: Part) -> Option<&mut Account> {
-        self.by_version.get_mut(&(part.family, part.version))?.iter_mut().find(|account| account.part == part)
+    fn get(&mut self, part: Part) -> Option<(&mut Account, &mut Memory)> {
+        let accounts = self.by_version.get_mut(&(part.family, part.version))?;
+        Some((accounts.iter_mut().find(|account| account.part == part)?, &mut self.memory))
     }
 
-    /// The rows and the changes of a copy, if they suit a view of `commits`.
-    pub(super) fn find(
-        &mut self,
-        part: Part,
-        commits: CommitCount,
-    ) -> Option<(Arc<SortedRows>, Arc<Effects>)> {
-        let copy = self.get(part)?.copy.as_ref().filter(|copy| copy.valid_from <= commits)?;
-        Some((copy.rows.clone()?, Arc::clone(&copy.changes)))
+    /// The rows of a copy, if they suit a view of `commits`.
+    pub(super) fn find(&mut self, part: Part, commits: CommitCount) -> Option<Arc<SortedRows>> {
+        let (account, _) = self.get(part)?;
+        match &account.copy.as_ref().filter(|copy| copy.valid_from <= commits)?.content {
+            Content::Rows(rows) => Some(Arc::clone(rows)),
+            Content::Changes(..) => None,
+        }
     }
 
     /// Counts a scan. Returns whether that has requested a copy.
     pub(super) fn earn(&mut self, part: Part, rows: u64) -> bool {
-        let Some(account) = self.get(part) else {
+        let Some((account, _)) = self.get(part) else {
             self.open(part);
             return self.earn(part, rows);
         };
@@ -177,12 +215,14 @@ impl Accounts {
         self.retain(|_| false);
     }
 
-    /// Drops the copies of the versions that a range deletion touches.
+    /// Adds a range deletion of the next commit. It drops the copies that it empties or that are still being read, and
+    /// those of the whole family if it crosses versions.
     pub(super) fn delete(&mut self, family: Family, from: &[u8], to: &[u8]) {
         match family.version_of(from).filter(|version| to <= &version_start(version + 1)[..]) {
             Some(version) => {
-                let accounts = self.by_version.get_mut(&(family, version)).into_iter().flatten();
-                accounts.for_each(|account| self.memory.release(account));
+                for account in self.by_version.get_mut(&(family, version)).into_iter().flatten() {
+                    self.memory.update(account, |copy| copy.delete(self.commits.next(), from, to));
+                }
             }
             None => self.retain(|account| account.part.family != family),
         }
@@ -190,7 +230,7 @@ impl Accounts {
 
     /// Adds the rows of a commit.
     pub(super) fn commit<'r>(&mut self, rows: impl Iterator<Item = (Family, &'r [u8], Option<&'r [u8]>)>) {
-        self.commits.0 += 1;
+        self.commits = self.commits.next();
         if self.by_version.is_empty() {
             return;
         }
@@ -198,10 +238,13 @@ impl Accounts {
             let Some(version) = family.version_of(key) else { continue };
             let accounts = self.by_version.get_mut(&(family, version)).into_iter().flatten();
             for account in accounts.filter(|account| account.part.has(key)) {
+                let is_paid = account.credit >= WRITE;
                 account.credit = account.credit.saturating_sub(WRITE);
-                if account.copy.as_mut().is_some_and(|copy| !copy.change(self.commits, key, value)) {
-                    self.memory.release(account);
-                }
+                self.memory.update(account, |copy| {
+                    copy.set(self.commits, key, value);
+                    copy.unpaid_writes += u64::from(!is_paid);
+                    copy.unpaid_writes <= MAX_UNPAID_WRITES
+                });
             }
         }
     }
@@ -219,16 +262,10 @@ impl Accounts {
     /// previous copy must have ended.
     pub(super) fn begin(&mut self) -> Option<(Part, u64)> {
         let (part, valid_from) = (self.requests.pop_front()?, self.commits);
-        let account = self.get(part).filter(|account| account.is_requested)?;
+        let (account, _) = self.get(part).filter(|(account, _)| account.is_requested)?;
         account.is_requested = false;
-        account.copy = Some(Box::new(Copy {
-            rows: None,
-            changes: Arc::default(),
-            changed_bytes: 0,
-            max_changed_bytes: MAX_CHANGED_BYTES,
-            valid_from,
-            reserved: 0,
-        }));
+        let content = Content::Changes(Effects::default(), 0);
+        account.copy = Some(Box::new(Copy { content, unpaid_writes: 0, valid_from, reserved: 0 }));
         Some((part, account.credit))
     }
 
@@ -240,44 +277,55 @@ impl Accounts {
 
     /// The memory that is left for copies. None is evicted for another, because alternating scans would then only copy.
     pub(super) fn room(&self) -> usize {
-        self.memory.capacity / 2 - self.memory.reserved
+        self.memory.room()
     }
 
-    /// Takes the memory for a copy that fits the [`Self::room`]. Returns false if it has been dropped since it began.
+    /// Takes the memory for a copy. Returns false if there is no room, or if it has been dropped since it began.
     pub(super) fn reserve(&mut self, part: Part, bytes: usize) -> bool {
-        let Some(copy) = self.get(part).and_then(|account| account.copy.as_mut()) else { return false };
-        let reserved = with_changes(bytes);
-        (copy.reserved, copy.max_changed_bytes) = (reserved, reserved - bytes);
-        self.memory.set_reserved(self.memory.reserved + reserved);
-        true
+        let Some((Account { copy: Some(copy), .. }, memory)) = self.get(part) else { return false };
+        memory.reserve(copy, bytes)
     }
 
     /// Ends a copy with its rows and their cost, unless it has been dropped since it began.
-    pub(super) fn finish(&mut self, part: Part, rows: SortedRows, cost: u64) {
-        if let Some(Account { price, copy: Some(copy), .. }) = self.get(part) {
-            (*price, copy.rows) = (cost.max(MIN_PRICE), Some(Arc::new(rows)));
-        }
+    pub(super) fn finish(&mut self, part: Part, mut rows: SortedRows, cost: u64) {
+        let Some((account, memory)) = self.get(part) else { return };
+        account.price = cost.max(MIN_PRICE);
+        memory.update(account, |copy| {
+            let Content::Changes(changes, _) = &copy.content else { return false };
+            changes.unordered().for_each(|(key, effect)| rows.set(key.bytes(), effect.value.as_deref()));
+            copy.content = Content::Rows(Arc::new(rows));
+            true
+        });
     }
 
     /// Ends a copy without rows. The next attempt needs twice the credit, so all attempts cost at most twice the scans.
     pub(super) fn give_up(&mut self, part: Part) {
-        let accounts = self.by_version.get_mut(&(part.family, part.version)).into_iter().flatten();
-        for account in accounts.filter(|account| account.part == part) {
-            let credit = account.credit;
-            self.memory.release(account);
-            (account.credit, account.price) = (credit, account.price.max(2 * credit));
-        }
+        let Some((account, memory)) = self.get(part) else { return };
+        let credit = account.credit;
+        memory.release(account);
+        (account.credit, account.price) = (credit, account.price.max(2 * credit));
     }
 }
 
 impl Copy {
-    /// Returns whether the changes are still within their limit.
-    fn change(&mut self, commit: CommitCount, key: &[u8], value: Option<&[u8]>) -> bool {
-        let effect = Effect { value: value.map(|value| value.to_vec().into()), is_new: false, mark: 0 };
-        self.changed_bytes += effect.size(key);
-        let before = Arc::make_mut(&mut self.changes).insert(RowKey::of(key), effect);
-        self.changed_bytes -= before.map_or(0, |before| before.size(key));
+    fn set(&mut self, commit: CommitCount, key: &[u8], value: Option<&[u8]>) {
         self.valid_from = commit;
-        self.changed_bytes <= self.max_changed_bytes
+        match &mut self.content {
+            Content::Rows(rows) => Arc::make_mut(rows).set(key, value),
+            Content::Changes(changes, bytes) => {
+                let effect =
+                    Effect { value: value.map(|value| value.to_vec().into()), is_new: false, mark: 0 };
+                *bytes += effect.size(key);
+                *bytes -= changes.insert(RowKey::of(key), effect).map_or(0, |before| before.size(key));
+            }
+        }
+    }
+
+    /// Returns whether rows are left.
+    fn delete(&mut self, commit: CommitCount, from: &[u8], to: &[u8]) -> bool {
+        let Content::Rows(rows) = &mut self.content else { return false };
+        self.valid_from = commit;
+        Arc::make_mut(rows).delete(from, to);
+        rows.size() > 0
     }
 }

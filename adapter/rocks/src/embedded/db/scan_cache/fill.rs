@@ -4,9 +4,9 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow};
 use rocksdb::{ReadOptions, Snapshot};
 
-use super::accounts::with_changes;
+use super::accounts::with_headroom;
 use super::part::Part;
-use super::rows::{ROW_OVERHEAD, SortedRows};
+use super::rows::{Builder, ROW_OVERHEAD, SortedRows};
 use crate::embedded::db::effects::Effects;
 use crate::embedded::db::merge::Merge;
 use crate::embedded::db::scan::{Scan, Visitor};
@@ -16,6 +16,8 @@ use crate::embedded::db::store::Store;
 pub(super) const BYTES_PER_ROW: usize = 1024;
 /// A part is not copied while more of it is buffered, bytes. Taking those rows blocks commits.
 pub(super) const MAX_BUFFERED_BYTES: usize = 2 << 20;
+/// The buffer is then written early, if the part has a row of credit for this many buffered bytes.
+pub(super) const DRAINED_BYTES_PER_ROW: usize = 128;
 
 /// A part as of one commit.
 pub(super) struct Source<'s> {
@@ -73,24 +75,28 @@ impl<'s> Source<'s> {
 
     /// The rows and their cost. They are measured first, so that no memory is taken for a part that does not fit.
     fn copy(&self) -> Outcome<Option<(SortedRows, u64)>> {
-        let Some(buffered) = &self.buffered else { return Ok(None) };
-        let (room, mut count, mut bytes, mut cost) = (self.store.scan_cache.lock().room(), 0, 0, 0);
+        let Some(buffered) = &self.buffered else {
+            if self.credit >= (self.store.buffered_bytes() / DRAINED_BYTES_PER_ROW) as u64 {
+                self.store.lock_and_drain()?;
+            }
+            return Ok(None);
+        };
+        let (room, mut bytes, mut cost) = (self.store.scan_cache.lock().room(), 0, 0);
         let is_whole = self.scan(buffered, &mut |key, value| {
-            count += 1;
             bytes += ROW_OVERHEAD + key.len() + value.len();
             cost += 1 + (value.len() / BYTES_PER_ROW) as u64;
-            let fits = cost <= self.credit && with_changes(bytes) <= room;
+            let fits = cost <= self.credit && with_headroom(bytes) <= room;
             Ok(if fits { Flow::Continue(()) } else { Flow::Break(()) })
         })?;
         if !is_whole || !self.store.scan_cache.lock().reserve(self.part, bytes) {
             return Ok(None);
         }
-        let mut rows = SortedRows::with_capacity(count, bytes);
+        let mut rows = Builder::default();
         self.scan(buffered, &mut |key, value| {
             rows.push(key, value);
             Ok(Flow::Continue(()))
         })?;
-        Ok(Some((rows, cost)))
+        Ok(Some((rows.finish(), cost)))
     }
 
     /// Returns whether it has reached the end.

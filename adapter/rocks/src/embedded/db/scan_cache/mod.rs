@@ -1,9 +1,9 @@
-//! Contiguous copies of the collections that are scanned repeatedly.
+//! Compact copies of the collections that are scanned repeatedly.
 //!
 //! RocksDB's iterator costs several times as much as most commands' work on a row, and a seek as much as several rows. So
 //! each scan earns *credit* for its [`Part`] of a collection, and each write takes some away. Once the credit pays for
-//! reading the whole part, the upkeep thread copies it. Every commit then adds its rows to the copy's *changes*, which take
-//! precedence. A reader whose view is older than the last such commit scans RocksDB.
+//! reading the whole part, the upkeep thread copies it. Every commit then writes its rows to the copy too. A reader whose
+//! view is older than the last such commit scans RocksDB.
 //!
 //! Runs read the copies too. So every write to a committed version must be reported here, under the commit lock.
 //!
@@ -18,6 +18,7 @@ use std::time::Instant;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::Flow;
+pub(crate) use adapter_api::name_index::CommitCount;
 use parking_lot::{Mutex, MutexGuard};
 use rocksdb::Cache;
 
@@ -29,15 +30,6 @@ use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::scan::{Scan, Visitor};
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
-
-/// The number of commits that a view includes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct CommitCount(u64);
-
-impl CommitCount {
-    /// For a reader that keeps runs from being committed.
-    pub(crate) const NEWEST: Self = Self(u64::MAX);
-}
 
 /// The copies of one store.
 pub(crate) struct ScanCache(Mutex<Accounts>);
@@ -102,8 +94,8 @@ impl Store {
         let Some(part) = Part::containing(scan.family, scan.range) else { return uncached(visit) };
         let (copy, mut visited) = (self.scan_cache.lock().find(part, commits), 0);
         let flow = match copy {
-            Some((rows, changes)) => {
-                let layers = pending.into_iter().chain([&*changes]);
+            Some(rows) => {
+                let layers = pending.into_iter();
                 let mut merge = Merge::new(scan, layers, Some(rows.cursor(scan.range, scan.direction)));
                 let stopped_at = merge.run(visit);
                 visited = merge.visited;

@@ -1,7 +1,10 @@
 //! The unit that is copied.
 
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Family, record_key, version_range, version_start};
+use crate::embedded::db::schema::{Family, MIDDLE, record_key, version_range};
+
+/// Sections are below this byte, with which the lowest positions of lists begin.
+const SECTIONS: u8 = (MIDDLE - 1).to_be_bytes()[0];
 
 /// The rows of a version in one family, or a section of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,7 +12,7 @@ pub(super) struct Part {
     pub(super) family: Family,
     pub(super) version: u64,
     /// The first byte of the names. It separates a vector set's sketches from its vectors, and a stream's entries from its
-    /// groups.
+    /// groups. A list has no sections.
     pub(super) section: Option<u8>,
 }
 
@@ -35,11 +38,10 @@ impl Part {
 
     pub(super) fn range(self) -> KeyRange {
         let Self { version, section: Some(section), .. } = self else { return version_range(self.version) };
-        let end = section.checked_add(1).map(|next| record_key(version, &[next]));
-        KeyRange::new(record_key(version, &[section]), end.unwrap_or_else(|| version_start(version + 1)))
+        KeyRange::new(record_key(version, &[section]), record_key(version, &[section + 1]))
     }
 }
 
 fn section_of(key: &[u8]) -> Option<u8> {
-    key.get(size_of::<u64>()).copied()
+    key.get(size_of::<u64>()).copied().filter(|section| *section < SECTIONS)
 }

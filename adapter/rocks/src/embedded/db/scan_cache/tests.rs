@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use adapter_api::keyspace::{Direction, Keyspace, KeyspaceMut, Kind, Point};
+use adapter_api::keyspace::{Direction, End, Keyspace, KeyspaceMut, Kind, Point};
 use adapter_commands::command::random::SeededRng;
 
-use super::accounts::{MAX_CHANGED_BYTES, MAX_NEW_ACCOUNTS, MIN_PRICE, PERIOD, SEEK, WRITE};
-use super::fill::{BYTES_PER_ROW, MAX_BUFFERED_BYTES, Source};
-use super::rows::ROW_OVERHEAD;
+use super::accounts::{
+    MAX_CHANGED_BYTES, MAX_HEADROOM, MAX_NEW_ACCOUNTS, MAX_UNPAID_WRITES, MIN_PRICE, PERIOD, SEEK, WRITE,
+};
+use super::fill::{BYTES_PER_ROW, DRAINED_BYTES_PER_ROW, MAX_BUFFERED_BYTES, Source};
+use super::rows::{PAGE_OVERHEAD, ROW_OVERHEAD};
 use super::*;
 use crate::embedded::db::commit::Commit;
 use crate::embedded::db::effects::Effect;
@@ -80,7 +82,9 @@ fn a_range_belongs_to_the_smallest_part_that_contains_it() {
     assert_eq!(section(Family::Elements, &[2, 9], record_key(7, &[3])), Some(Some(2)));
     assert_eq!(section(Family::Elements, &[2, 9], record_key(7, &[3, 0])), Some(None));
     assert_eq!(section(Family::Elements, &[], record_key(7, &[0, 1])), Some(None));
-    assert_eq!(section(Family::Elements, &[255], version_start(8)), Some(Some(255)));
+    assert_eq!(section(Family::Elements, &[126], record_key(7, &[127])), Some(Some(126)));
+    assert_eq!(section(Family::Elements, &[127], record_key(7, &[128])), Some(None));
+    assert_eq!(section(Family::Elements, &[255], version_start(8)), Some(None));
     assert_eq!(section(Family::Elements, &[255], record_key(8, &[0])), None);
     assert_eq!(section(Family::Elements, &[2], record_key(7, &[2])), None);
     assert_eq!(section(Family::Members, &[2], record_key(7, &[3])), Some(None));
@@ -114,7 +118,7 @@ fn a_failed_attempt_doubles_the_price_and_a_write_takes_credit() {
 #[test]
 fn copies_take_at_most_half_of_the_block_cache() {
     let (_dir, store) = new_store();
-    let largest = ROOM - MAX_CHANGED_BYTES;
+    let largest = ROOM - MAX_HEADROOM;
     for bytes in around(largest) {
         store.scan_cache.lock().clear();
         write(&store, 0, 1, bytes - EMPTY_ROW);
@@ -139,18 +143,113 @@ fn a_copy_stays_while_it_earns_its_price_in_each_period() {
 }
 
 #[test]
-fn a_copy_is_dropped_beyond_the_limit_on_changes() {
+fn the_reservation_follows_the_size_of_a_copy_within_the_room() {
+    let ((_dir, store), largest) = (new_store(), ROOM - MAX_HEADROOM);
+    write(&store, 0, 1, 1000 - EMPTY_ROW);
+    assert!(earn(&store, 0, WEALTH));
+    for (size, reserved) in
+        [(2000, 2000), (2001, 4002), (1001, 4002), (1000, 2000), (largest, ROOM), (ROOM, ROOM), (ROOM + 1, 0)]
+    {
+        write(&store, 0, 1, size - EMPTY_ROW - PAGE_OVERHEAD);
+        assert_eq!(ROOM - store.scan_cache.lock().room(), reserved, "{size}");
+        assert_eq!(has_copy(&store, 0), reserved > 0);
+    }
+}
+
+#[test]
+fn a_copy_is_dropped_beyond_the_limit_on_unpaid_writes() {
     let (_dir, store) = new_store();
-    for (size, limit) in [(1000, 1000), (2 * MAX_CHANGED_BYTES, MAX_CHANGED_BYTES)] {
-        for bytes in around(limit) {
-            store.scan_cache.lock().clear();
-            write(&store, 0, 1, size - EMPTY_ROW);
-            assert!(earn(&store, 0, WEALTH));
-            // A row counts once.
-            (0..2).for_each(|_| write(&store, 0, 1, len_of_effect(bytes)));
-            assert_eq!(has_copy(&store, 0), bytes <= limit);
+    for unpaid in around(MAX_UNPAID_WRITES) {
+        store.scan_cache.lock().clear();
+        assert!(earn(&store, 0, MIN_PRICE));
+        let rows = (0..MIN_PRICE / WRITE + unpaid).map(|_| (FAMILY, &[0; 16][..], None));
+        store.scan_cache.lock().commit(rows);
+        assert_eq!(has_copy(&store, 0), unpaid <= MAX_UNPAID_WRITES);
+    }
+}
+
+#[test]
+fn a_copy_in_progress_is_abandoned_beyond_the_limit_on_changes_or_at_a_range_deletion() {
+    let ((_dir, store), mut versions) = (new_store(), 0..);
+    let mut survives = |change: &dyn Fn(u64)| {
+        let version = versions.next().unwrap();
+        write(&store, version, 2, 0);
+        store.scan_cache.lock().earn(part(version), WEALTH);
+        let source = Source::begin(&store).unwrap();
+        change(version);
+        source.finish();
+        has_copy(&store, version)
+    };
+    for bytes in around(MAX_CHANGED_BYTES) {
+        // A row counts once.
+        let lens = [100, len_of_effect(bytes), 0];
+        let change = |version| lens.iter().for_each(|len| write(&store, version, 1, *len));
+        assert_eq!(survives(&change), bytes <= MAX_CHANGED_BYTES);
+    }
+    let first_row = |version| [(FAMILY, place_key(version, 0), place_key(version, 1))];
+    assert!(!survives(&|version| store.scan_cache.add(false, &first_row(version), &AllEffects::default())));
+}
+
+#[test]
+fn scans_pay_for_writing_the_buffer_that_prevents_a_copy() {
+    let (_dir, store) = new_store();
+    for (version, lack) in [(0, 1), (1, 0)] {
+        store.buffer(changes(&store, version, 1, MAX_BUFFERED_BYTES)).unwrap();
+        let credit = (store.buffered_bytes() / DRAINED_BYTES_PER_ROW) as u64 - lack;
+        assert!(!earn(&store, version, credit));
+        assert_eq!(store.has_buffered(), lack > 0);
+    }
+    assert!(earn(&store, 1, WEALTH));
+}
+
+#[test]
+fn a_list_keeps_one_copy_while_edits_move_and_trim_its_elements() {
+    let ((_dir, store), mut random) = (new_store(), SeededRng::new(1));
+    let mut model: Vec<_> = (0..20_000_u32).map(u32::to_be_bytes).collect();
+    let read = |keyspace: &dyn Keyspace| {
+        let mut elements = Vec::new();
+        let mut add = |_, element: &[u8]| {
+            elements.extend_from_slice(element);
+            Flow::Continue(())
+        };
+        keyspace.list_visit(b"l", 0, Direction::Forward, &mut add).unwrap();
+        elements
+    };
+    commit(&store, |txn| model.iter().try_for_each(|element| txn.list_push(b"l", End::Tail, element)));
+    store.lock_and_drain().unwrap();
+    read(&View::short(&store, 0, ViewBudget::Unhurried));
+    store.copy_all_scanned();
+    for step in 0..200_u32 {
+        let index = random.below(model.len() as u64);
+        if step == 150 {
+            let earlier = View::detached(&store, 0, 0, &[b"l"]).unwrap().unwrap();
+            commit(&store, |txn| txn.list_trim(b"l", 0, 10_000));
+            assert!(read(&earlier) == model.concat());
+            model.truncate(10_000);
+        } else if step % 4 > 0 {
+            commit(&store, |txn| txn.list_insert(b"l", index, &(!step).to_be_bytes()));
+            model.insert(index as usize, (!step).to_be_bytes());
+        } else {
+            commit(&store, |txn| txn.list_remove(b"l", &[index]));
+            model.remove(index as usize);
         }
     }
+    assert!(read(&View::short(&store, 0, ViewBudget::Unhurried)) == model.concat());
+    let mut accounts = store.scan_cache.lock();
+    let [part] = accounts.parts()[..] else { panic!("the list has several parts") };
+    assert!(accounts.find(part, CommitCount::NEWEST).is_some());
+}
+
+#[test]
+fn a_view_from_before_a_range_deletion_does_not_use_the_copy() {
+    let (_dir, store) = new_store();
+    write(&store, 0, 3, 0);
+    assert!(earn(&store, 0, WEALTH));
+    let before = store.scan_cache.commits();
+    store.scan_cache.add(false, &[(FAMILY, place_key(0, 0), place_key(0, 2))], &AllEffects::default());
+    let sizes = [before, store.scan_cache.commits()]
+        .map(|commits| store.scan_cache.lock().find(part(0), commits).map(|rows| rows.size()));
+    assert_eq!(sizes, [None, Some(PAGE_OVERHEAD + EMPTY_ROW)]);
 }
 
 #[test]
@@ -276,9 +375,9 @@ fn runs_and_views_see_their_own_rows_through_random_commits() {
         }
         let mut accounts = store.scan_cache.lock();
         let copies = accounts.parts().into_iter().filter_map(|part| accounts.find(part, CommitCount::NEWEST));
-        served += copies.filter(|(_, changes)| !changes.is_empty()).count();
+        served += copies.count();
     }
-    assert!(served > 300, "only {served} copies had changes");
+    assert!(served > 300, "only {served} copies were kept");
 }
 
 #[test]
