@@ -27,8 +27,9 @@ const SLICE: usize = 1024;
 /// The pause between two slices.
 pub(crate) const CHORE_PAUSE: Duration = Duration::from_millis(1);
 
-/// The interval in which a burst of deletes must have stopped.
-const QUIET: Duration = Duration::from_millis(50);
+/// The interval in which a burst of deletes must have stopped. It spans the pause between two cycles of active expiry, or
+/// each cycle would end a burst.
+const QUIET: Duration = Duration::from_millis(250);
 /// How often an idle thread checks for deleted data.
 const IDLE: Duration = Duration::from_secs(5);
 /// In the long run, compactions of bursts pause for this many times their duration. RocksDB rewrites whole files, so

@@ -21,7 +21,7 @@ const STEP: Duration = Duration::from_nanos(200);
 /// This many deletes in a family are a burst.
 const BURST: u64 = 16_384;
 /// A burst has ended when fewer deletes than this occur between two polls.
-const TRICKLE: u64 = 64;
+const TRICKLE: u64 = 256;
 /// The maximum number of collections queued for conversion. A dropped request is repeated by the collection's next
 /// command.
 const MAX_CONVERSIONS: usize = 1024;
