@@ -78,10 +78,10 @@ impl Effects {
     /// An empty map in the layout that suits a family's writes, for about this many rows.
     pub(crate) fn for_writes(family: Family, rows: usize) -> Self {
         match family {
-            Family::Meta | Family::Chunks | Family::Fields | Family::Members => {
+            Family::Meta | Family::Chunks | Family::Fields | Family::Members | Family::Deadlines => {
                 Self(Layout::Hashed(Table::with_capacity_and_hasher(rows, HASH.clone()), OnceLock::new()))
             }
-            // Positions and times are mostly written in order, so the end of their tree stays in the CPU's caches.
+            // Positions are mostly written in order, so the end of their tree stays in the CPU's caches.
             _ => Self::default(),
         }
     }
@@ -91,6 +91,11 @@ impl Effects {
             Layout::Hashed(table, _) => table.len(),
             Layout::Tree(tree) => tree.len(),
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_tree(&self) -> bool {
+        matches!(self.0, Layout::Tree(_))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -216,6 +221,13 @@ impl Effects {
                 let upper = upper.as_deref().map(RowKey::of).map_or(Bound::Unbounded, Bound::Excluded);
                 Either::Right(tree.range((Bound::Included(RowKey::of(lower)), upper)))
             }
+        }
+    }
+
+    /// Does what the first scan would, so that it need not wait for the sort of a larger map.
+    pub(crate) fn prepare_scans(&self) {
+        if let Layout::Hashed(table, order) = &self.0 {
+            order.get_or_init(|| sort(table));
         }
     }
 

@@ -290,6 +290,8 @@ impl<'s> StoreReader<'s> {
     /// Visits deadlines in order. The scan starts at the known lower bound and then raises it, so that the tombstones
     /// of expired keys are skipped only once.
     fn scan_deadlines(&self, layers: &Layers, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<Flow> {
+        // Only the leader polls for deadlines, and mostly with a range that turns out to be empty.
+        layers.active.effects[Family::Deadlines as usize].prepare_scans();
         let tombstones = &self.store.tombstones;
         let known = deadline_key(tombstones.first_deadline(), b"");
         let mut is_first = range.lower <= known;
@@ -446,8 +448,23 @@ impl Reader for StoreReader<'_> {
 #[cfg(test)]
 mod tests {
 
+    use adapter_api::keyspace::KeyspaceMut;
+
     use super::*;
-    use crate::embedded::tests::{around, new_store, put_list};
+    use crate::embedded::tests::{around, commit, new_store, put_list};
+
+    #[test]
+    fn buffered_deadlines_are_kept_in_order_once_they_are_polled_even_if_none_is_due() {
+        let (_dir, store) = new_store();
+        let is_tree_after_write = |deadline| {
+            commit(&store, |txn| txn.string_put(b"k", b"v", Some(deadline)));
+            store.layers().active.effects[Family::Deadlines as usize].is_tree()
+        };
+        store.tombstones.none_before(1000);
+        assert!(!is_tree_after_write(2000));
+        assert_eq!(View::pinned(&store, 0, |view| view.due_keys(10, 1)).unwrap(), []);
+        assert!(is_tree_after_write(3000));
+    }
 
     #[test]
     fn a_brief_view_stops_beyond_its_limits() {
