@@ -14,7 +14,7 @@ const FIRST_FREE: u32 = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Databases {
     /// Sorted by number. An absent database is empty, and its id is its number.
-    known: SmallVec<Database, 2>,
+    known: SmallVec<Database, 4>,
     /// The former ids of flushed databases, whose keys have yet to be deleted.
     dropped: Vec<u32>,
 }
@@ -103,6 +103,9 @@ impl Databases {
 
     /// Updates the key and deadline counts after a record under `id` has changed.
     pub(crate) fn count(&mut self, id: u32, keys: Change, deadlines: Change) {
+        if keys.before == keys.after && deadlines.before == deadlines.after {
+            return;
+        }
         // Keys under a dropped id are no longer counted.
         let Some(number) = self.number(id) else { return };
         let mut database = self.get(number);

@@ -54,13 +54,13 @@ fn padded<const N: usize>(bytes: &[u8]) -> Option<(u8, [u8; N])> {
 }
 
 impl Ord for RowKey {
-    /// The first 16 bytes usually decide. Only that test is inlined into the searches of maps.
+    /// The first 32 bytes usually decide. Only that test is inlined into the searches of maps.
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         if let (Self::Short(_, left), Self::Short(_, right)) = (self, other)
-            && word(left, 0) != word(right, 0)
+            && let Some(at) = [0, 16].into_iter().find(|at| word(left, *at) != word(right, *at))
         {
-            return word(left, 0).cmp(&word(right, 0));
+            return word(left, at).cmp(&word(right, at));
         }
         compare_whole(self, other)
     }
@@ -77,8 +77,7 @@ fn compare_whole(left: &RowKey, right: &RowKey) -> Ordering {
         return compare(left.bytes(), right.bytes());
     };
     // The caller has found the first words equal.
-    let words = |key: &[u8; SHORT_KEY]| [16, SHORT_KEY - 16].map(|at| word(key, at));
-    (words(left), left_len).cmp(&(words(right), right_len))
+    (word(left, SHORT_KEY - 16), left_len).cmp(&(word(right, SHORT_KEY - 16), right_len))
 }
 
 impl PartialOrd for RowKey {

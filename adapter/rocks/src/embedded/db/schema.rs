@@ -119,7 +119,8 @@ pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(*bytes))
 }
 
-#[inline]
+/// Inlining turns the copies of the parts with a fixed length into plain stores.
+#[inline(always)]
 pub(crate) fn join(parts: &[&[u8]]) -> KeyBuf {
     let length = parts.iter().map(|part| part.len()).sum();
     let mut short = [0; SHORT];

@@ -300,8 +300,9 @@ impl KeyspaceMut for Txn<'_> {
     fn set_deadline(&mut self, key: &[u8], deadline: Option<u64>) -> Outcome<()> {
         let key = &*self.name(key)?;
         let Some(record) = self.record(key)? else { return Ok(()) };
-        let value = self.value_of_record(key)?;
-        self.save(key, Some(record), Some(Record { deadline, ..record }), value.as_value())
+        self.resave_last(|txn, value| {
+            txn.save_record(key, Some(record), Record { deadline, ..record }, value)
+        })
     }
 
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {

@@ -56,6 +56,11 @@ pub(crate) trait Reader {
         false
     }
 
+    /// Whether the keys that are found expired are reported, so that their removal can be proposed.
+    fn reports_expired(&self) -> bool {
+        true
+    }
+
     /// Whether data is being adopted.
     fn is_loading(&self) -> bool;
 

@@ -77,6 +77,12 @@ impl LastRecord {
         Ok(record)
     }
 
+    /// The value, pointer or packed body that follows the record.
+    fn value(&self) -> Value<'_> {
+        let body = self.body.as_deref().filter(|_| self.record.is_some_and(|record| record.is_packed));
+        self.pointer.map_or(Value::Inline(body.unwrap_or(&self.value)), Value::Remote)
+    }
+
     fn forget(&mut self) {
         self.known = false;
         self.value.clear();
@@ -147,6 +153,17 @@ impl<S> TypedKeyspace<S> {
         }
     }
 
+    /// Lends the value of the record that was read last to `save`, and caches the record that it has saved with it.
+    pub(super) fn resave_last(
+        &mut self,
+        save: impl FnOnce(&mut Self, Value<'_>) -> Outcome<Record>,
+    ) -> Outcome<()> {
+        let last = self.last.take();
+        let record = Some(save(self, last.value())?);
+        *self.last.get_mut() = LastRecord { record, ..last };
+        Ok(())
+    }
+
     /// The body of the record that was read last, if it is packed.
     pub(super) fn body(&self, record: &Record) -> Option<Rc<Vec<u8>>> {
         if record.is_packed { self.last.borrow().body.clone() } else { None }
@@ -197,7 +214,9 @@ impl<S: Reader> TypedKeyspace<S> {
     pub(crate) fn record(&self, key: &[u8]) -> Outcome<Option<Record>> {
         let Some(record) = self.remember(key)? else { return Ok(None) };
         if record.is_due(self.now_ms) {
-            self.note_expired(key);
+            if self.source.reports_expired() {
+                self.note_expired(key);
+            }
             return Ok(None);
         }
         self.source.check_record(&record)?;
@@ -235,10 +254,11 @@ impl<S: Reader> TypedKeyspace<S> {
 
     /// The value that follows the record of a key.
     pub(crate) fn value_of_record(&self, key: &[u8]) -> Outcome<RecordValue> {
-        let body = self.remember(key)?.and_then(|record| self.body(&record));
-        let last = self.last.borrow();
-        let inline = || RecordValue::Inline(body.as_deref().unwrap_or(&last.value).clone());
-        Ok(last.pointer.map_or_else(inline, RecordValue::Remote))
+        self.remember(key)?;
+        Ok(match self.last.borrow().value() {
+            Value::Inline(value) => RecordValue::Inline(value.to_vec()),
+            Value::Remote(pointer) => RecordValue::Remote(pointer),
+        })
     }
 
     fn remote_value(&self, key: &[u8], part: Part, pointer: ValuePointer) -> Outcome<Bytes> {

@@ -11,8 +11,19 @@ use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::StagedArguments;
 
-/// A savepoint: the run's state when it was set, and the undo log since then.
-pub(super) struct Savepoint {
+/// The savepoints of a run. Only the innermost logs changes.
+#[derive(Default)]
+pub(super) struct Savepoints {
+    /// Outermost first.
+    open: Vec<Savepoint>,
+    /// The undo log: each changed key with its previous pending effect, oldest first.
+    log: Vec<(Family, RowKey, Option<Effect>)>,
+    /// The sequence number of the latest savepoint.
+    pub(super) latest: u32,
+}
+
+/// A savepoint: the run's state when it was set.
+struct Savepoint {
     number: u32,
     next_version: u64,
     databases: Databases,
@@ -25,8 +36,7 @@ pub(super) struct Savepoint {
     holes: usize,
     touched: usize,
     moved: usize,
-    /// The undo log: each changed key with its previous pending effect, oldest first.
-    log: Vec<(Family, RowKey, Option<Effect>)>,
+    log: usize,
     /// The effects discarded by the first clear of the store after the savepoint.
     removed: Option<Box<Removed>>,
 }
@@ -40,28 +50,44 @@ pub(super) struct Removed {
 }
 
 impl Savepoint {
-    /// The first version allocated after the savepoint.
-    pub(super) fn next_version(&self) -> u64 {
-        self.next_version
+    /// Whether a rollback needs the effect that a key had before a change. One that was written since the savepoint has
+    /// its predecessor in the log.
+    fn needs(&self, family: Family, key: &[u8], before: Option<&Effect>) -> bool {
+        self.removed.is_none()
+            && before.is_none_or(|before| before.mark < self.number)
+            && family.version_of(key).is_none_or(|version| version < self.next_version)
+    }
+}
+
+impl Savepoints {
+    pub(super) fn depth(&self) -> usize {
+        self.open.len()
     }
 
-    /// Whether an effect was written since the savepoint, so that the one before it is in the log.
-    pub(super) fn has_logged(&self, effect: &Effect) -> bool {
-        effect.mark >= self.number
+    /// The first version allocated after the innermost savepoint.
+    pub(super) fn next_version(&self) -> Option<u64> {
+        self.open.last().map(|mark| mark.next_version)
     }
 
-    /// Logs the previous pending effect of a key that is being changed.
-    pub(super) fn note(&mut self, family: Family, key: &[u8], before: Option<Effect>) {
-        let is_new = family.version_of(key).is_some_and(|version| version >= self.next_version);
-        let is_logged = before.as_ref().is_some_and(|before| self.has_logged(before));
-        if self.removed.is_none() && !is_new && !is_logged {
-            self.log.push((family, RowKey::of(key), before));
+    /// Whether the previous pending effect of a key must be logged.
+    pub(super) fn needs(&self, family: Family, key: &[u8], before: Option<&Effect>) -> bool {
+        self.open.last().is_some_and(|mark| mark.needs(family, key, before))
+    }
+
+    /// Logs the previous pending effect of a key that is being changed. Returns it if no rollback needs it.
+    pub(super) fn note(&mut self, family: Family, key: &[u8], before: Option<Effect>) -> Option<Effect> {
+        if !self.needs(family, key, before.as_ref()) {
+            return before;
         }
+        self.log.push((family, RowKey::of(key), before));
+        None
     }
 
     /// Saves the effects that clearing the store discarded.
     pub(super) fn note_clear(&mut self, removed: Removed) {
-        self.removed.get_or_insert_with(|| Box::new(removed));
+        if let Some(mark) = self.open.last_mut() {
+            mark.removed.get_or_insert_with(|| Box::new(removed));
+        }
     }
 }
 
@@ -69,9 +95,9 @@ impl Overlay<'_> {
     /// Sets a savepoint.
     pub(crate) fn mark(&mut self) {
         self.gathered.mark();
-        self.marks += 1;
-        self.savepoints.push(Savepoint {
-            number: self.marks,
+        self.savepoints.latest += 1;
+        self.savepoints.open.push(Savepoint {
+            number: self.savepoints.latest,
             next_version: self.state.next_version,
             databases: self.state.databases.clone(),
             live_bytes: self.state.live_bytes,
@@ -83,7 +109,7 @@ impl Overlay<'_> {
             holes: self.holes.len(),
             touched: self.touched.len(),
             moved: self.moved.len(),
-            log: Vec::new(),
+            log: self.savepoints.log.len(),
             removed: None,
         });
     }
@@ -91,18 +117,18 @@ impl Overlay<'_> {
     /// Releases the innermost savepoint and keeps the changes made since.
     pub(crate) fn keep(&mut self) {
         self.gathered.keep();
-        let Some((inner, outer)) = self.savepoints.pop().zip(self.savepoints.last_mut()) else { return };
-        for (family, key, before) in inner.log {
-            outer.note(family, key.bytes(), before);
-        }
-        if let Some(removed) = inner.removed {
-            outer.note_clear(*removed);
-        }
+        let Savepoints { open, log, .. } = &mut self.savepoints;
+        let Some((inner, outer)) = open.pop().zip(open.last_mut()) else { return log.clear() };
+        log.extract_if(inner.log.., |(family, key, before)| {
+            !outer.needs(*family, key.bytes(), before.as_ref())
+        })
+        .for_each(drop);
+        outer.removed = outer.removed.take().or(inner.removed);
     }
 
     /// Rolls back to the innermost savepoint.
     pub(crate) fn undo(&mut self) {
-        let Some(mark) = self.savepoints.pop() else { return };
+        let Some(mark) = self.savepoints.open.pop() else { return };
         self.gathered.undo();
         if let Some(removed) = mark.removed {
             let Removed { pending, ranges, touched, moved } = *removed;
@@ -112,7 +138,7 @@ impl Overlay<'_> {
         for family in Family::VERSIONED {
             self.pending[family as usize].split_off(&RowKey::of(&first_new));
         }
-        for (family, key, before) in mark.log.into_iter().rev() {
+        for (family, key, before) in self.savepoints.log.drain(mark.log..).rev() {
             let pending = &mut self.pending[family as usize];
             match before {
                 Some(before) => pending.insert(key, before),

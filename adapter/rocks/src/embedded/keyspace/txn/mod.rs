@@ -15,15 +15,16 @@ mod readahead;
 mod removal;
 pub(crate) mod speculative;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use adapter_api::Position;
+use adapter_api::bytes_hash::BytesHash;
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Following, Order};
 use adapter_api::reserved::ADOPTION;
-use mark::Savepoint;
+use mark::Savepoints;
 use readahead::Readahead;
 pub(crate) use removal::MAX_POINT_DELETES;
 use rocksdb::Snapshot;
@@ -51,6 +52,8 @@ const SPILL_BYTES: usize = 16 * 1024 * 1024;
 const SLACK: usize = 128;
 /// The bytes by which a reused buffer may be too large.
 const MAX_UNUSED: usize = 32;
+/// The most keys that a run remembers as absent.
+const MAX_ABSENT: usize = 256;
 
 /// Which effects may be spilled to the store before the run is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +79,9 @@ pub(crate) struct Overlay<'s> {
     /// The cluster version of the entry that is being applied.
     pub(crate) cluster_version: u16,
     pending: AllEffects,
+    /// The records that the run has created and removed, and that the store therefore lacks. A short queue or a lock is
+    /// created again and again, and each look-up would miss the record cache.
+    absent: HashSet<RowKey, BytesHash>,
     /// Range deletions, applied before `pending`. Apart from `holes`, reads can ignore them: they cover dropped
     /// versions, or list positions that are out of bounds or rewritten in `pending`.
     ranges: Vec<RangeDeletion>,
@@ -118,10 +124,7 @@ pub(crate) struct Overlay<'s> {
     bytes: usize,
     /// Effects are spilled when they take this many bytes.
     pub(crate) spill_bytes: usize,
-    /// The savepoints, outermost first. Only the innermost logs changes.
-    savepoints: Vec<Savepoint>,
-    /// The sequence number of the latest savepoint.
-    marks: u32,
+    savepoints: Savepoints,
     /// The buffer of the last effect that was replaced. Unlike a new one, it is in the CPU's caches.
     spare: Vec<u8>,
 }
@@ -145,6 +148,7 @@ impl<'s> Overlay<'s> {
             order: Order::Hash,
             cluster_version: u16::MAX,
             pending: Family::ALL.map(|family| Effects::for_writes(family, 0)),
+            absent: HashSet::default(),
             ranges: Vec::new(),
             holes: Vec::new(),
             cleared: false,
@@ -167,8 +171,7 @@ impl<'s> Overlay<'s> {
             point_deletes: 0,
             bytes: 0,
             spill_bytes: SPILL_BYTES,
-            savepoints: Vec::new(),
-            marks: 0,
+            savepoints: Savepoints::default(),
             spare: Vec::new(),
         }
     }
@@ -232,13 +235,18 @@ impl<'s> Overlay<'s> {
 
     fn set(&mut self, family: Family, key: &[u8], value: Option<Vec<u8>>, is_new: bool) {
         let is_new = is_new || self.nothing_below(family, key);
-        let effect = Effect { value: value.map(Into::into), is_new, mark: self.marks };
+        let effect = Effect { value: value.map(Into::into), is_new, mark: self.savepoints.latest };
         let Applied { before, bytes } = self.pending[family as usize].apply(key, effect);
         self.bytes =
             (self.bytes + bytes).saturating_sub(before.as_ref().map_or(0, |before| before.size(key)));
-        if let Some(mark) = self.savepoints.last_mut().filter(|_| before.is_some() || bytes > 0) {
-            mark.note(family, key, before);
-        } else if let Some(Effect { value: Some(RowValue::Long(buffer)), .. }) = before {
+        // A rollback can restore the records of a store that was cleared.
+        if family == Family::Meta && bytes == 0 && !self.cleared && self.absent.len() < MAX_ABSENT {
+            self.absent.insert(RowKey::of(key));
+        }
+        if (before.is_some() || bytes > 0)
+            && let Some(Effect { value: Some(RowValue::Long(buffer)), .. }) =
+                self.savepoints.note(family, key, before)
+        {
             self.spare = buffer;
         }
     }
@@ -260,9 +268,9 @@ impl<'s> Overlay<'s> {
         change: impl FnOnce(&mut Vec<u8>) -> Outcome<T>,
     ) -> Outcome<T> {
         if let Some(effect) = self.pending[family as usize].get_mut(key) {
-            if let Some(mark) = self.savepoints.last_mut().filter(|mark| !mark.has_logged(effect)) {
-                mark.note(family, key, Some(effect.clone()));
-                effect.mark = self.marks;
+            if self.savepoints.needs(family, key, Some(effect)) {
+                self.savepoints.note(family, key, Some(effect.clone()));
+                effect.mark = self.savepoints.latest;
             }
             return effect.value.as_mut().ok_or_else(|| damaged("a page"))?.edit(change);
         }
@@ -337,7 +345,11 @@ impl<'s> Overlay<'s> {
 
     /// Spills what the last savepoint has kept in memory.
     pub(crate) fn spill_after_savepoint(&mut self) -> Outcome<()> {
-        if self.spilled_at_depth > self.savepoints.len() && !self.cleared { self.spill_now() } else { Ok(()) }
+        if self.spilled_at_depth > self.savepoints.depth() && !self.cleared {
+            self.spill_now()
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the run should take no further batch: it is large, or can spill no more.
@@ -356,7 +368,7 @@ impl<'s> Overlay<'s> {
     fn spill_now(&mut self) -> Outcome<()> {
         self.may_spill()?;
         // Effects on versions older than the savepoint stay in memory, because a rollback may have to restore them.
-        let new_from = self.savepoints.last().map_or(self.new_from, Savepoint::next_version);
+        let new_from = self.savepoints.next_version().unwrap_or(self.new_from);
         // A split turns a hash table into a tree, which slows the rest of a large change to old content.
         let has_new = new_from < self.state.next_version;
         let new_from = RowKey::of(&version_start(new_from));
@@ -379,10 +391,11 @@ impl<'s> Overlay<'s> {
         self.store.write(batch)?;
         if everything {
             self.store.forget_records();
+            self.absent.clear();
         }
         self.unspilled_from = self.state.next_version;
         self.has_spilled = true;
-        self.spilled_at_depth = self.savepoints.len();
+        self.spilled_at_depth = self.savepoints.depth();
         self.bytes = 0;
         Ok(())
     }
@@ -445,8 +458,53 @@ impl<'s> Txn<'s> {
 
 #[cfg(test)]
 mod tests {
+    use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+
     use super::*;
-    use crate::embedded::tests::{around, new_store};
+    use crate::embedded::tests::{around, commit, new_store};
+
+    fn create_and_remove(txn: &mut Txn<'_>, key: &[u8]) {
+        txn.string_put(key, b"brief", None).unwrap();
+        assert!(txn.remove(key).unwrap());
+    }
+
+    #[test]
+    fn removed_new_keys_are_remembered_up_to_a_limit_and_can_be_created_again() {
+        let (_dir, store) = new_store();
+        for count in around(MAX_ABSENT) {
+            let (mut txn, keys) = (Txn::begin(&store, None), (0..count).map(usize::to_be_bytes));
+            keys.clone().for_each(|key| create_and_remove(&mut txn, &key));
+            assert_eq!(txn.source.absent.len(), count.min(MAX_ABSENT));
+            for key in keys {
+                assert_eq!(txn.string(&key).unwrap(), None);
+                txn.string_put(&key, b"again", None).unwrap();
+                assert_eq!(txn.string(&key).unwrap().unwrap(), b"again"[..]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_key_that_was_removed_after_a_flush_returns_with_its_rollback() {
+        let (_dir, store) = new_store();
+        commit(&store, |txn| txn.string_put(b"k", b"stored", None));
+        let mut txn = Txn::begin(&store, None);
+        txn.mark();
+        txn.clear().unwrap();
+        create_and_remove(&mut txn, b"k");
+        txn.undo();
+        assert_eq!(txn.string(b"k").unwrap().unwrap(), b"stored"[..]);
+    }
+
+    #[test]
+    fn a_key_that_a_load_has_removed_and_then_spilled_is_found() {
+        let (_dir, store) = new_store();
+        let mut txn = Txn::load(&store);
+        create_and_remove(&mut txn, b"k");
+        txn.source.spill_bytes = 1;
+        txn.string_put(b"k", b"spilled", None).unwrap();
+        assert_eq!(txn.source.effect_counts(), (0, 0));
+        assert_eq!(txn.string(b"k").unwrap().unwrap(), b"spilled"[..]);
+    }
 
     #[test]
     fn the_buffer_of_a_replaced_effect_is_reused_for_a_row_of_about_its_size() {

@@ -25,6 +25,7 @@ impl Overlay<'_> {
     fn uncommitted(&self, family: Family, key: &[u8]) -> Option<Option<&[u8]>> {
         match self.pending[family as usize].get(key) {
             Some(effect) => Some(effect.value.as_deref()),
+            None if family == Family::Meta && self.absent.contains(key) => Some(None),
             None => (self.nothing_below(family, key) || self.is_in_hole(family, key)).then_some(None),
         }
     }
@@ -145,6 +146,10 @@ impl Reader for Overlay<'_> {
 
     fn following(&self) -> Following {
         self.following
+    }
+
+    fn reports_expired(&self) -> bool {
+        false
     }
 
     fn is_loading(&self) -> bool {

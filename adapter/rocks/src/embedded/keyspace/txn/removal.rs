@@ -137,9 +137,7 @@ impl Overlay<'_> {
     fn delete_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf) {
         self.pending[family as usize].remove_range(&lower..&upper, |key, effect| {
             self.bytes = self.bytes.saturating_sub(effect.size(key.bytes()));
-            if let Some(mark) = self.savepoints.last_mut() {
-                mark.note(family, key.bytes(), Some(effect));
-            }
+            self.savepoints.note(family, key.bytes(), Some(effect));
         });
         if !self.nothing_below(family, &lower) {
             self.ranges.push((family, lower, upper));
@@ -154,9 +152,7 @@ impl Overlay<'_> {
             touched: std::mem::take(&mut self.touched),
             moved: std::mem::take(&mut self.moved),
         };
-        if let Some(mark) = self.savepoints.last_mut() {
-            mark.note_clear(removed);
-        }
+        self.savepoints.note_clear(removed);
         self.bytes = 0;
         self.cleared = true;
         self.loading = false;

@@ -184,8 +184,8 @@ impl<'s> Txn<'s> {
         // The run has no effects of its own on this content, or the result would be invalid.
         for family in Family::VERSIONED {
             let (own, adopted) = (&mut overlay.pending[family as usize], &mut effects[family as usize]);
-            if let Some(savepoint) = overlay.savepoints.last_mut() {
-                adopted.unordered().for_each(|(key, _)| savepoint.note(family, key.bytes(), None));
+            for (key, _) in adopted.unordered() {
+                overlay.savepoints.note(family, key.bytes(), None);
             }
             if adopted.len() > own.len() {
                 std::mem::swap(own, adopted);
