@@ -4,7 +4,7 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Meta, STREAM_END};
 use bytes::Bytes;
 
-use super::records::successor;
+use super::records::{Name, successor};
 
 /// A page ends at this many records or at `PAGE_BYTES`, whichever comes first.
 const PAGE_RECORDS: usize = 1024;
@@ -19,13 +19,13 @@ pub(in crate::command) fn copy(
 ) -> Outcome<()> {
     keyspace.select(target);
     keyspace.records_save(to, meta.kind, meta.len)?;
-    let mut next = Vec::new();
+    let mut next = Name::new();
     loop {
         keyspace.select(source);
         let page = page(keyspace, from, &next)?;
         keyspace.select(target);
         let Some((last, _)) = page.last() else { return Ok(()) };
-        next = successor(last.to_vec());
+        next = successor(&last[..]);
         for (name, record) in &page {
             keyspace.stream_put(to, name, record)?;
         }

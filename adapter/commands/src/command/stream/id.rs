@@ -57,7 +57,7 @@ impl Id {
 
     /// Formats the id as `ms-seq`.
     pub fn text(self) -> Bytes {
-        format!("{}-{}", self.ms, self.seq).into()
+        [itoa::Buffer::new().format(self.ms), "-", itoa::Buffer::new().format(self.seq)].concat().into()
     }
 }
 

@@ -16,6 +16,7 @@
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, STREAM_ENTRY};
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::Id;
 use crate::command::arg::meta_of;
@@ -26,6 +27,9 @@ const HEAD: &[u8] = &[0];
 const ENTRY: u8 = STREAM_ENTRY;
 const GROUP: u8 = 2;
 const OF_GROUP: u8 = 3;
+
+/// The name of a record. It is on the stack, unless it contains a long name of a group or a consumer.
+pub(super) type Name = SmallVec<u8, 48>;
 
 /// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -242,7 +246,7 @@ impl Pending {
 const NONE: u64 = u64::MAX;
 
 pub(super) fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
-    numbers.into_iter().flat_map(u64::to_be_bytes).collect()
+    numbers.map(u64::to_be_bytes).as_flattened().to_vec()
 }
 
 pub(super) fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
@@ -255,9 +259,16 @@ pub(in crate::command) fn corrupt() -> Stop {
     Stop::Storage(StorageError::Corrupt("a stream record has an unknown format".to_owned()))
 }
 
+#[inline]
+fn join(parts: &[&[u8]]) -> Name {
+    let mut name = Name::new();
+    parts.iter().for_each(|part| name.extend_from_slice_copy(part));
+    name
+}
+
 /// The record name of an entry.
-pub(super) fn entry_name(id: Id) -> Vec<u8> {
-    [&[ENTRY][..], &id.to_bytes()].concat()
+pub(super) fn entry_name(id: Id) -> Name {
+    join(&[&[ENTRY], &id.to_bytes()])
 }
 
 /// The id at the end of a name.
@@ -266,8 +277,8 @@ pub(super) fn id_of(name: &[u8]) -> Outcome<Id> {
 }
 
 /// The record name of a group.
-fn group_name(name: &[u8]) -> Vec<u8> {
-    [&[GROUP][..], name].concat()
+fn group_name(name: &[u8]) -> Name {
+    join(&[&[GROUP], name])
 }
 
 /// The half-open range of the record names of all groups.
@@ -293,15 +304,16 @@ pub(super) enum Part<'a> {
 
 impl Part<'_> {
     /// The name of the record.
-    pub(super) fn name(self, group: u64) -> Vec<u8> {
-        let number = |number: u64| number.to_be_bytes();
-        let (part, rest): (u8, Vec<u8>) = match self {
-            Self::Consumer(name) => (0, name.to_vec()),
-            Self::Name(consumer) => (1, number(consumer).to_vec()),
-            Self::Pending(id) => (2, id.to_bytes().to_vec()),
-            Self::Owned(consumer, id) => (3, [&number(consumer)[..], &id.to_bytes()].concat()),
-        };
-        [&[OF_GROUP][..], &number(group), &[part], &rest].concat()
+    pub(super) fn name(self, group: u64) -> Name {
+        let group = &group.to_be_bytes();
+        match self {
+            Self::Consumer(name) => join(&[&[OF_GROUP], group, &[0], name]),
+            Self::Name(consumer) => join(&[&[OF_GROUP], group, &[1], &consumer.to_be_bytes()]),
+            Self::Pending(id) => join(&[&[OF_GROUP], group, &[2], &id.to_bytes()]),
+            Self::Owned(consumer, id) => {
+                join(&[&[OF_GROUP], group, &[3], &consumer.to_be_bytes(), &id.to_bytes()])
+            }
+        }
     }
 }
 
@@ -314,18 +326,19 @@ pub(super) fn name_of_consumer(name: &[u8]) -> Bytes {
 }
 
 /// The range of record names that belong to a group, other than its own record.
-pub(super) fn all_of_group(group: u64) -> (Vec<u8>, Vec<u8>) {
-    let start = |group: u64| [&[OF_GROUP][..], &group.to_be_bytes()].concat();
+pub(super) fn all_of_group(group: u64) -> (Name, Name) {
+    let start = |group: u64| join(&[&[OF_GROUP], &group.to_be_bytes()]);
     (start(group), start(group.saturating_add(1)))
 }
 
 /// The range of record names of a group's consumers.
-pub(super) fn consumers(group: u64) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn consumers(group: u64) -> (Name, Name) {
     (Part::Consumer(b"").name(group), Part::Name(0).name(group))
 }
 
 /// The immediate successor of `name` in byte order.
-pub(super) fn successor(mut name: Vec<u8>) -> Vec<u8> {
+pub(super) fn successor(name: impl Into<Name>) -> Name {
+    let mut name = name.into();
     name.push(0);
     name
 }
@@ -342,15 +355,12 @@ pub(super) fn pack_fields(fields: &[&[u8]]) -> Vec<u8> {
 
 /// The fields and values of an entry's record.
 pub(in crate::command) fn unpack_fields(record: &Bytes) -> Outcome<Vec<Bytes>> {
-    let (mut rest, mut fields) = (record.clone(), Vec::new());
+    let (mut rest, mut fields) = (&record[..], Vec::new());
     while !rest.is_empty() {
-        let len = rest.first_chunk().map(|len| u32::from_be_bytes(*len) as usize).ok_or_else(corrupt)?;
-        let field = rest.split_off(4);
-        if field.len() < len {
-            return Err(corrupt());
-        }
-        fields.push(field.slice(..len));
-        rest = field.slice(len..);
+        let (len, tail) = rest.split_first_chunk().ok_or_else(corrupt)?;
+        let field;
+        (field, rest) = tail.split_at_checked(u32::from_be_bytes(*len) as usize).ok_or_else(corrupt)?;
+        fields.push(record.slice_ref(field));
     }
     Ok(fields)
 }
