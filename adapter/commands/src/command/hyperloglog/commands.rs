@@ -13,9 +13,9 @@ use crate::command::Call;
 /// `PFADD key [element …]`
 pub(super) fn pfadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, elements) = (call.key(), call.from(2));
-    let old = stored::read(keyspace, key)?;
+    let (sketch, old) = stored::read(keyspace, key)?.map(|stored| (stored.sketch, stored.string)).unzip();
     let mut changed = old.is_none();
-    let mut sketch = old.as_ref().map_or_else(Sketch::new, |old| old.sketch.clone());
+    let mut sketch = sketch.unwrap_or_else(Sketch::new);
     if !sketch.is_dense() {
         keyspace.count_work(elements.len() as u64 * MAX_SPARSE_BYTES as u64);
     }
@@ -37,7 +37,7 @@ pub(super) fn pfcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply
     {
         return Ok(Reply::count(count));
     }
-    let values = sketches.iter().flatten().map(|stored| &stored.value[..]);
+    let values = sketches.iter().flatten().map(|stored| &stored.string.value[..]);
     counts::cached(values, || Ok(count(&merged(&sketches)?))).map(Reply::count)
 }
 
@@ -56,7 +56,7 @@ pub(super) fn pfmerge(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         }
     }
     sketch.invalidate_count();
-    stored::write(keyspace, call.key(), old, &sketch)?;
+    stored::write(keyspace, call.key(), old.map(|old| &old.string), &sketch)?;
     keyspace.notify(Class::String, "pfadd", call.key());
     Ok(Reply::OK)
 }

@@ -31,7 +31,7 @@ pub(super) fn pfdebug(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         }
         name => return Err(Stop::say(format!("ERR Unknown PFDEBUG subcommand '{}'", text::shown(name)))),
     };
-    stored::write(keyspace, key, Some(&old), &sketch)?;
+    stored::write(keyspace, key, Some(&old.string), &sketch)?;
     Ok(reply)
 }
 

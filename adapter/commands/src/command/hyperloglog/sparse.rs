@@ -56,6 +56,18 @@ fn read(body: &[u8]) -> Option<Run> {
     })
 }
 
+/// The registers of the first eight runs, if each has an opcode of one byte.
+fn eight_runs(body: &[u8]) -> Option<usize> {
+    const BYTES: u64 = 0x0101_0101_0101_0101;
+    const PAIRS: u64 = 0x0001_0001_0001_0001;
+    let opcodes = u64::from_le_bytes(*body.first_chunk()?);
+    let are_values = opcodes >> 7 & BYTES;
+    let are_long = opcodes >> 6 & BYTES & !are_values;
+    let lengths = opcodes & ((BYTES * 0x3f) ^ (are_values * 0x3c));
+    let pairs = (lengths + (lengths >> 8)) & (PAIRS * 0xff);
+    (are_long == 0).then_some(8 + (pairs.wrapping_mul(PAIRS) >> 48) as usize)
+}
+
 /// Appends a run, which must fit in one opcode.
 fn write(len: usize, value: u8, out: &mut Vec<u8>) {
     let stored = (len - 1) as u16;
@@ -104,6 +116,9 @@ pub(super) fn raise(body: &mut Vec<u8>, register: usize, value: u8, room: usize)
     }
     let (mut before, mut at, mut first) = (0, 0, 0);
     let run = loop {
+        while let Some(len) = eight_runs(&body[at..]).filter(|len| first + len <= register) {
+            (before, at, first) = (at + 7, at + 8, first + len);
+        }
         let run = read(&body[at..])?;
         if register < first + run.len {
             break run;
@@ -150,6 +165,18 @@ mod tests {
 
     fn decoded(body: &[u8]) -> Vec<(usize, u8)> {
         runs(body).flatten().map(|run| (run.len, run.value)).collect()
+    }
+
+    #[test]
+    fn eight_runs_are_summed_unless_one_has_a_long_opcode() {
+        for (filler, opcode, at) in [0, 0x3f, 0xff].into_iter().flat_map(|filler| {
+            (0..=u8::MAX).flat_map(move |opcode| (0..8).map(move |at| (filler, opcode, at)))
+        }) {
+            let mut body = [filler; 8];
+            body[at] = opcode;
+            let sum = decoded(&body).iter().map(|(len, _)| len).sum();
+            assert_eq!(eight_runs(&body), (opcode >> 6 != 1).then_some(sum), "{body:?}");
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Reads and writes sketches as string keys.
 
+use std::ops::Range;
+
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind};
 use bytes::Bytes;
@@ -7,10 +9,17 @@ use bytes::Bytes;
 use super::sketch::{MAX_BYTES, Sketch};
 use crate::command::arg::meta_of;
 
-/// The sketch of a key, and what is needed to write it back.
+/// The bytes that are compared at once in the search for a change.
+const BLOCK: usize = 256;
+
+/// The sketch of a key, and the string that it was read from.
 pub(super) struct Stored {
     pub(super) sketch: Sketch,
-    /// The raw string value.
+    pub(super) string: StoredString,
+}
+
+/// What is needed to write a sketch back.
+pub(super) struct StoredString {
     pub(super) value: Bytes,
     deadline: Option<u64>,
 }
@@ -20,14 +29,17 @@ pub(super) fn read(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Stored
     let Some(meta) = meta_of(keyspace, key, Kind::String)? else { return Ok(None) };
     // Read one extra byte to detect an oversized value.
     let value = keyspace.string_range(key, 0, MAX_BYTES as u64 + 1)?;
-    Ok(Some(Stored { sketch: Sketch::parse(&value)?, value, deadline: meta.deadline }))
+    Ok(Some(Stored {
+        sketch: Sketch::parse(&value)?,
+        string: StoredString { value, deadline: meta.deadline },
+    }))
 }
 
 /// Writes a sketch over the key's previous value `old`, preserving the TTL.
 pub(super) fn write(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],
-    old: Option<&Stored>,
+    old: Option<&StoredString>,
     sketch: &Sketch,
 ) -> Outcome<()> {
     let value = sketch.to_bytes();
@@ -35,11 +47,10 @@ pub(super) fn write(
         return keyspace.string_put(key, &value, old.and_then(|old| old.deadline));
     };
     // Write only the changed range: an element typically changes two bytes of 12 KB.
-    let differs = |(old, new): (&u8, &u8)| old != new;
-    if old.value == value {
-        return Ok(());
-    }
-    let first = old.value.iter().zip(&value).position(differs).unwrap_or(0);
-    let last = old.value.iter().zip(&value).rposition(differs).unwrap_or(first);
+    let blocks = || (0..value.len()).step_by(BLOCK).map(|start| start..value.len().min(start + BLOCK));
+    let has_changed = |block: &Range<usize>| old.value[block.clone()] != value[block.clone()];
+    let differs = |at: &usize| old.value[*at] != value[*at];
+    let Some(first) = blocks().filter(has_changed).flatten().find(differs) else { return Ok(()) };
+    let last = blocks().filter(has_changed).flatten().rfind(differs).unwrap_or(first);
     keyspace.string_write(key, first as u64, &value[first..=last])
 }
