@@ -81,16 +81,18 @@ impl Order {
 
 /// Parses a 64-bit integer as strictly as Redis: no `+`, leading zero or whitespace.
 pub fn parse_i64(bytes: &[u8]) -> Option<i64> {
-    let digits = bytes.strip_prefix(b"-").unwrap_or(bytes);
-    let well_formed = match digits {
-        [b'0'] => bytes.len() == 1,
-        [b'1'..=b'9', rest @ ..] => rest.len() < 20 && rest.iter().all(u8::is_ascii_digit),
-        _ => false,
+    // Nineteen digits cannot overflow.
+    let magnitude = |digits: &[u8]| match digits {
+        [b'1'..=b'9', ..] if digits.len() <= 19 => digits.iter().try_fold(0, |sum: u64, digit| {
+            digit.is_ascii_digit().then(|| sum * 10 + u64::from(digit - b'0'))
+        }),
+        _ => None,
     };
-    if !well_formed {
-        return None;
+    match bytes {
+        b"0" => Some(0),
+        [b'-', digits @ ..] => 0_i64.checked_sub_unsigned(magnitude(digits)?),
+        digits => magnitude(digits)?.try_into().ok(),
     }
-    std::str::from_utf8(bytes).ok()?.parse().ok()
 }
 
 #[cfg(test)]

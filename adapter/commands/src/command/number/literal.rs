@@ -49,7 +49,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<(bool, Literal<'_>)> {
 
 /// Validates `digits [. digits] [mark [sign] decimal digits]`, with at least one significand digit. Returns whether the
 /// significand is zero and whether there is an exponent.
-fn check(bytes: &[u8], is_digit: fn(&u8) -> bool, mark: u8) -> Option<(bool, bool)> {
+fn check(bytes: &[u8], is_digit: impl Fn(&u8) -> bool, mark: u8) -> Option<(bool, bool)> {
     let end = bytes.iter().position(|byte| byte.eq_ignore_ascii_case(&mark)).unwrap_or(bytes.len());
     let (significand, exponent) = bytes.split_at(end);
     let points = significand.iter().filter(|byte| **byte == b'.').count();
