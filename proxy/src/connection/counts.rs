@@ -7,6 +7,7 @@ use adapter::{Lookups, Spec};
 
 use super::caller::Caller;
 use super::socket::Written;
+use crate::resources::workers;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
 
@@ -16,7 +17,7 @@ pub(crate) struct Counts {
     lookups: Lookups,
     /// The last command, for `CLIENT LIST`.
     last: Option<Found>,
-    /// The commands of the current group. Consecutive calls of one command are one item.
+    /// The commands of the current group. All calls of one command are one item, and the latest is last.
     group: Vec<(&'static Spec, u64)>,
 }
 
@@ -24,10 +25,9 @@ impl Counts {
     /// Adds a command to the current group.
     pub(super) fn add(&mut self, found: Found) {
         self.set_last(Some(found));
-        match self.group.last_mut() {
-            Some((spec, times)) if std::ptr::eq(*spec, found.spec) => *times += 1,
-            _ => self.group.push((found.spec, 1)),
-        }
+        let known = self.group.iter().rposition(|(spec, _)| std::ptr::eq(*spec, found.spec));
+        let times = known.map_or(0, |position| self.group.swap_remove(position).1);
+        self.group.push((found.spec, times + 1));
     }
 
     /// Sets the last command without counting it.
@@ -77,6 +77,7 @@ impl Counts {
     /// Adds the pipeline's counts to the server's, and updates what `CLIENT LIST` shows.
     pub(super) fn end_pipeline(&mut self, caller: &Caller, requests: &Requests, written: Written) {
         let (stats, session, commands) = (&caller.shared.stats, &caller.session, requests.len() as u64);
+        workers::count_pipeline();
         stats.commands.add(commands);
         stats.input_bytes.add(requests.wire_bytes() as u64);
         stats.output_bytes.add(written.bytes);
