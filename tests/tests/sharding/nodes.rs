@@ -210,3 +210,25 @@ fn a_move_survives_the_loss_of_both_leaders() {
     source.assert_equal_when_settled();
     target.assert_equal_when_settled();
 }
+
+#[test]
+fn an_operator_cancels_a_move_to_a_shard_that_is_down() {
+    let source = Cluster::start(&[Embedded]);
+    let mut target = Cluster::prepare_beside_others(&[Embedded], &[("cluster.id", "target")]).formed();
+    let address = source.address(0);
+    let ctl = |args: &[&str]| run(&[&["ctl", "--addr", &address, "shard"], args].concat());
+    succeeded(ctl(&["enable"]));
+    succeeded(ctl(&["add", &target.nodes[0].raft_address()]));
+    let id = status(&target, 0)["id"].as_str().unwrap().to_owned();
+    assert_exits(&ctl(&["cancel"]), 1, "no slots are moving");
+
+    target.kill(0);
+    succeeded(ctl(&["move", "0-16383", &id]));
+    source.run(0, "SET a 1");
+    succeeded(ctl(&["cancel"]));
+    assert!(succeeded(ctl(&["status"])).ends_with(": cancelled\n"));
+    source.client(0).check(&[("INCR a", ":2")]);
+    target.launch_all();
+    wait_for("the end of the move", || status(&source, 0)["state"] == "idle");
+    assert!(target.client(0).ask("GET a").starts_with("-MOVED "));
+}

@@ -1,4 +1,4 @@
-//! `raft-proxy ctl shard`: makes a cluster a shard, and shows the shards.
+//! `raft-proxy ctl shard`: makes a cluster a shard, shows the shards, and moves slots.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tabled::Tabled;
 use super::call::{Call, table};
 use crate::cli::client::Client;
 use crate::cli::failure::Failure;
-use crate::cli::flags::option;
+use crate::cli::flags::{operand, option};
 use crate::sharding::check::Finding;
 use crate::sharding::status::{MoveStatus, Status};
 
@@ -36,7 +36,7 @@ struct ShardRow {
 pub(super) fn command() -> Command {
     let seconds = option("seconds", "SECONDS", "How long to watch the clients");
     Command::new("shard")
-        .about("Enable, disable or inspect sharding")
+        .about("Enable, inspect or change sharding")
         .subcommand_required(true)
         .subcommand(
             Command::new("check")
@@ -46,6 +46,20 @@ pub(super) fn command() -> Command {
         .subcommand(Command::new("enable").about("Make the cluster the first shard, with all slots"))
         .subcommand(Command::new("disable").about("Make the only shard an ordinary cluster again"))
         .subcommand(Command::new("status").about("Show the shards and their slots"))
+        .subcommand(
+            Command::new("add")
+                .about("Add an empty cluster as a shard without slots (not for production)")
+                .arg(operand("address", "HOST:PORT", "The Raft address of one of its nodes")),
+        )
+        .subcommand(
+            Command::new("move")
+                .about("Begin to move slots of this shard to another one")
+                .arg(operand("slots", "SLOTS", "Slots and ranges, as in 0-999,2000"))
+                .arg(operand("target", "SHARD", "The other shard's id")),
+        )
+        .subcommand(
+            Command::new("cancel").about("Cancel the move from this shard, unless the slots have moved"),
+        )
 }
 
 /// Runs a subcommand.
@@ -55,8 +69,20 @@ pub(super) fn run(call: &Call<'_>, args: &ArgMatches) -> Result<(), Failure> {
         Some(("enable", _)) => call.change(&["RAFT.SHARD", "ENABLE"], "sharding is enabled"),
         Some(("disable", _)) => call.change(&["RAFT.SHARD", "DISABLE"], "sharding is disabled"),
         Some(("status", _)) => status(call),
+        Some(("add", args)) => {
+            call.change(&["RAFT.SHARD", "ADD", text(args, "address")], "the shard is added")
+        }
+        Some(("move", args)) => call.change(
+            &["RAFT.SHARD", "MOVE", text(args, "slots"), text(args, "target")],
+            "the move has begun; ctl shard status shows its stage",
+        ),
+        Some(("cancel", _)) => call.change(&["RAFT.SHARD", "CANCEL"], "the move is cancelled"),
         _ => Err(Failure::Usage("no such command; see raft-proxy ctl shard --help".to_owned())),
     }
+}
+
+fn text<'a>(args: &'a ArgMatches, name: &str) -> &'a str {
+    args.get_one::<String>(name).map_or("", String::as_str)
 }
 
 fn ask<T: DeserializeOwned>(client: &mut Client, command: &[&str]) -> Result<T, Failure> {
