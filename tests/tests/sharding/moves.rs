@@ -104,6 +104,7 @@ fn at_every_stage_at_most_one_shard_serves_the_slot() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn large_keys_of_every_type_move_in_bounded_parcels_and_keep_their_times() {
     on_all_storages(async |source, target| {
         let each = |call: &str| format!("EVAL for~i=1,600~do~redis.call({call})~end 1 a");

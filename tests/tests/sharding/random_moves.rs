@@ -216,6 +216,7 @@ fn moves_lose_nothing() {
 }
 
 #[test]
+#[ignore = "make test-all: slow"]
 fn every_storage_records_and_applies_the_same_changes() {
     on_all_storages(async |one, other| move_back_and_forth([one, other], 2).await);
 }
