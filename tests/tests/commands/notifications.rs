@@ -423,7 +423,7 @@ fn wrapper_commands_emit_the_events_of_their_inner_commands() {
 
     let rules: BTreeSet<String> = RULES.iter().map(|rule| name_of(rule)).collect();
     // Publishing, watching, caching and ACL changes modify no client key, and `raft.as` emits the events of its inner command.
-    // `tests/interop/eviction` checks the notifications of evictions.
+    // `tests/interop/eviction` checks the notifications of evictions, and `tests/sharding` that a move emits none.
     let known = [
         "raft.expire",
         "raft.evict",
@@ -434,6 +434,7 @@ fn wrapper_commands_emit_the_events_of_their_inner_commands() {
         "raft.source",
         "raft.readonly",
         "raft.replacekey",
+        "raft.reshard",
         "raft.watch",
         "raft.cache_script",
     ];
