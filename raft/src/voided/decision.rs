@@ -106,3 +106,31 @@ pub struct Voided {
     /// The members that do not know the decision yet.
     pub absent: Vec<NodeId>,
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter::CommandBuffer;
+    use adapter::batch::Scope;
+    use adapter::usage::Usage;
+
+    use super::*;
+
+    #[test]
+    fn a_pipeline_loses_only_the_transaction_of_the_voided_command() {
+        let mut pipeline = CommandBuffer::default();
+        for is_transaction in [true, true, false, true] {
+            let mut two = CommandBuffer::default();
+            (0..2).for_each(|_| two.push(&[b"INCR", b"k"]));
+            let is_chained = !pipeline.is_empty();
+            pipeline.append(&two.in_scope(Scope {
+                is_transaction,
+                is_chained,
+                ..Scope::new(Usage::new(1, 2, 3))
+            }));
+        }
+        let (batch, numbers) = (Batch::new(0, 9, [&pipeline]), [1, 2, 3, 4, 5, 6, 7, 8]);
+        let voided =
+            |number| Void::new(5, 9, number).with_transaction().positions(5, &batch, &numbers).unwrap();
+        assert_eq!(numbers.map(voided), [0..2, 0..2, 2..4, 2..4, 4..5, 5..6, 6..8, 6..8]);
+    }
+}
