@@ -54,6 +54,11 @@ pub trait DataService: Send + Sync + 'static {
     /// known to have it.
     fn wait_replicated(&self, index: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize>;
 
+    /// How many members besides the leader have every committed entry.
+    fn replicas_per_commit(&self) -> usize {
+        0
+    }
+
     /// Waits up to `timeout` for the entry at `index`, or its effects, to be synced to the local disk. Returns whether
     /// they are.
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool>;

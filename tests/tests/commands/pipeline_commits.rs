@@ -45,6 +45,7 @@ const ROUNDS: &[(&str, &str)] = &[
     ("LPUSH q job;BRPOP q 0;", ":1 [\"q\", \"job\"]"),
     ("SELECT 1;INCR d;SELECT 0;DECR d;", "+OK :8 +OK :-8"),
     ("INCR p;PUBLISH c m;", ":8 :0"),
+    ("INCR c;CLUSTER KEYSLOT c;COMMAND GETKEYS GET c;ACL WHOAMI;", ":8 :7365 [\"c\"] \"default\""),
     ("GET r;INCR r;", "\"7\" :8"),
     ("PUBLISH c m;INCR s;PING;GET;", ":0 :8 +PONG -ERR wrong number of arguments for 'get' command"),
 ];
@@ -64,6 +65,24 @@ fn eight_rounds_share_one_log_entry() {
         }
         cluster.assert_equal_digests();
     });
+}
+
+#[test]
+fn waiting_for_replicas_ends_an_entry_only_beyond_a_majority() {
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    for index in both(&cluster) {
+        for (wanted, is_implied) in [(0, true), (1, true), (2, false)] {
+            let text = format!("WAIT {wanted} 0;INCR n;WAITAOF 1 {wanted} 0;");
+            let (replies, is_one) = in_one_entry(&mut cluster.client(index), &text);
+            let ([Frame::Integer(logs), ..], [Frame::Integer(1), Frame::Integer(synced)]) =
+                (&replies[..], &replies[2].items()[..])
+            else {
+                panic!("{replies:?}")
+            };
+            assert!([logs, synced].iter().all(|count| (wanted..=2).contains(*count)), "{replies:?}");
+            assert_eq!(is_one, is_implied, "{text}");
+        }
+    }
 }
 
 #[test]

@@ -135,8 +135,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.record_denials(call.found, &mut transaction);
         let said = self.run_tracking_commands(&transaction.queued).await;
         // Whether the proxy's own commands run depends on the outcome. Monitors see the commands only after it.
-        let affects_later =
-            |it: &Queued| matches!(it, Queued::Front(found, _) if Effect::of(*found) != Effect::None);
+        let affects_later = |it: &Queued| match it {
+            Queued::Front(found, args) => {
+                Effect::of(*found, args, &self.caller.shared.handle) != Effect::None
+            }
+            Queued::Data(_) | Queued::Answered(_) => false,
+        };
         let ends_group = transaction.queued.iter().any(affects_later) || self.caller.shared.monitors.watch();
         if !transaction.writes {
             // It is safe to repeat.

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
-use adapter::command::{Group as Family, once};
+use adapter::command::{Group as Family, arg, once};
 use adapter::{Reply, Stop};
+use raft::Handle;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::group::{Call, Group, Task};
@@ -26,11 +27,21 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    pub(super) fn of(found: Found) -> Self {
+    pub(super) fn of(found: Found, args: &[impl AsRef<[u8]>], handle: &Handle) -> Self {
+        // Waiting for no more replicas than a commit has holds up nothing.
+        let is_implied = |at: usize| {
+            arg::parse_i64(args[at].as_ref())
+                .is_some_and(|wanted| wanted <= handle.replicas_per_commit() as i64)
+        };
         match (found.parent.map(|parent| parent.name), found.spec.name) {
-            (None, "ping" | "echo" | "time") | (Some("client"), "id" | "getname" | "setname" | "setinfo") => {
-                Self::None
-            }
+            (None, "wait") if is_implied(1) => Self::None,
+            (None, "waitaof") if is_implied(2) => Self::None,
+            (None, "ping" | "echo" | "time" | "command")
+            | (Some("client"), "id" | "getname" | "setname" | "setinfo")
+            | (Some("cluster"), "keyslot" | "myid" | "nodes" | "shards" | "slots")
+            | (Some("config"), "get")
+            | (Some("acl"), "whoami")
+            | (Some("command"), _) => Self::None,
             (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching") => {
                 Self::Admission
             }
@@ -47,7 +58,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         call: Call,
         args: &[&[u8]],
     ) -> Result<(), Interrupt> {
-        match Effect::of(call.found) {
+        match Effect::of(call.found, args, &self.caller.shared.handle) {
             Effect::Server => {
                 self.run_group(group).await?;
                 self.store.forget_barrier();

@@ -93,6 +93,10 @@ impl DataService for NodeLifecycle {
         Box::pin(acknowledgements::acknowledged(replica, index, wanted, timeout))
     }
 
+    fn replicas_per_commit(&self) -> usize {
+        self.replica().map_or(0, acknowledgements::per_commit)
+    }
+
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
         let Some(member) = self.member.get() else { return Box::pin(ready(index == 0)) };
         Box::pin(acknowledgements::synced(&member.replica, &member.reads, index, timeout))

@@ -1,7 +1,7 @@
 //! Counts the disks that hold a log entry, for WAIT and WAITAOF.
 //!
-//! The leader knows how far each follower's durable log matches its own. Other nodes ask the leader, which replies once
-//! enough followers have the entry. Without a leader, a node counts only itself.
+//! The leader knows how far each follower's durable log matches its own. Other nodes ask the leader, unless the commit
+//! itself proves enough. It replies once enough followers have the entry. Without a leader, a node counts only itself.
 
 use std::time::Duration;
 
@@ -31,6 +31,7 @@ pub(crate) async fn acknowledged(replica: &Replica, index: u64, wanted: usize, t
         let left = deadline.saturating_duration_since(Instant::now());
         let heard = match replica.leadership.route() {
             Route::Here => Some(wait_for_followers(replica, index, wanted, left.min(ASK_FOR)).await),
+            Route::To(_) if index > 0 && wanted.max(1) <= per_commit(replica) => Some(per_commit(replica)),
             Route::To(leader) => ask_leader(replica, leader, index, wanted, left.min(ASK_FOR)).await,
             Route::Nowhere => None,
         };
@@ -41,6 +42,11 @@ pub(crate) async fn acknowledged(replica: &Replica, index: u64, wanted: usize, t
         }
         sleep(RETRY_PAUSE).await;
     }
+}
+
+/// How many members besides the leader are part of every majority.
+pub(crate) fn per_commit(replica: &Replica) -> usize {
+    replica.leadership.voters().iter().map(|config| config.len() / 2).min().unwrap_or(0)
 }
 
 /// Serves another node's [`acknowledged`]. Returns `None` if this node is not the leader.
@@ -78,7 +84,7 @@ fn followers_with(replica: &Replica, index: u64, metrics: &openraft::metrics::Ra
 /// Whether this node's copy of a committed entry counts as one replica when the leader is unreachable. With two or
 /// more voters, some node other than the leader must have the entry.
 fn is_follower_with(replica: &Replica, index: u64) -> bool {
-    replica.leadership.voters().iter().all(|config| config.len() > 1) && is_synced(replica, index)
+    per_commit(replica) > 0 && is_synced(replica, index)
 }
 
 async fn ask_leader(
