@@ -207,6 +207,8 @@ impl Worker {
             if delay.is_some() {
                 continue;
             }
+            // Asked first, so that every change that precedes the request is seen below.
+            let is_detaching = self.is_detach_waiting();
             if store.has_dirty() || store.worker_state()?.refill.is_some() {
                 let began = Instant::now();
                 match self.flush(&store, &mut session) {
@@ -223,7 +225,7 @@ impl Worker {
                         delay = flushed.delay;
                     }
                 }
-            } else if self.is_detach_waiting() {
+            } else if is_detaching {
                 self.detach(&store)?;
             } else {
                 self.control.failures.clear();

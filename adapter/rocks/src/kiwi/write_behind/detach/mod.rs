@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use adapter_api::clock::unix_ms;
 use adapter_api::error::{StorageError, storage_error};
+use adapter_api::keyspace::SHARED_STATE;
 use adapter_api::snapshot::{Origin, Version, walk};
 use adapter_api::{DETACHED, DetachOptions, Detached, Keyspace, Snapshot, failpoint};
 use bytes::Bytes;
@@ -25,7 +26,7 @@ use tokio::task::JoinSet;
 use super::error::FlushError;
 use super::send::Job;
 use super::worker::Worker;
-use crate::embedded::db::names::is_prefixed;
+use crate::embedded::db::names::{is_prefixed, split_name};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::view::View;
@@ -288,11 +289,13 @@ async fn join_writes(writes: JoinSet<Result<(), FlushError>>) -> Result<(), Flus
         .map_or(Ok(()), Err)
 }
 
-/// Whether Kiwi has been sent everything, except for the removal of what has expired.
+/// Whether Kiwi has been sent everything, except for what changes while clients cannot write: the removal of what has
+/// expired, and the cluster's own state, which a detached Kiwi does not keep.
 fn is_flushed(store: &Store, values: &SnapshotValues, inventory: &Inventory<'_>) -> Result<bool, String> {
-    let is_expiry = |names: Vec<Vec<u8>>| names.iter().all(|name| inventory.was_due(name, unix_ms()));
+    let own = store.state().databases.id(SHARED_STATE);
+    let is_exempt = |name: &Vec<u8>| split_name(name).0 == own || inventory.was_due(name, unix_ms());
     Ok(store.worker_state().map_err(text)?.refill.is_none()
-        && changed_keys(store).map_err(text)?.is_some_and(is_expiry)
+        && changed_keys(store).map_err(text)?.is_some_and(|names| names.iter().all(is_exempt))
         && !values.is_replaced())
 }
 
@@ -307,4 +310,31 @@ fn changed_keys(store: &Store) -> Result<Option<Vec<Vec<u8>>>, StorageError> {
 
 fn text(error: impl ToString) -> String {
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::*;
+    use crate::embedded::tests::commit;
+    use crate::kiwi::fetcher::mock::with_worker;
+
+    #[test]
+    fn only_a_change_of_the_users_data_fails_the_verification() {
+        let verifies_after_writes = |Worker { index, client, fetcher, control, .. }: &Worker| {
+            let (store, values) = (index.store(), SnapshotValues::begin(fetcher, control));
+            let inventory =
+                Inventory::new(store.state().databases, LargeKeys::new(client), &control.progress);
+            [SHARED_STATE, 1].map(|database| {
+                commit(&store, |txn| {
+                    txn.select(database);
+                    txn.string_put(b"k", b"v", None)
+                });
+                assert!(store.has_dirty());
+                is_flushed(&store, &values, &inventory).unwrap()
+            })
+        };
+        assert_eq!(with_worker(|_, _| None, verifies_after_writes), [true, false]);
+    }
 }
