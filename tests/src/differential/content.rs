@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 
 use super::compare::{canonical, timeless, without_count};
 use super::resp::Frame;
-use super::{Call, call};
+use super::{Call, call, now_ms};
 
 /// A function that executes a call and returns its RESP2 reply.
 pub type Ask<'a> = dyn FnMut(&Call) -> Frame + 'a;
@@ -15,15 +15,25 @@ pub type Ask<'a> = dyn FnMut(&Call) -> Frame + 'a;
 pub struct Value {
     /// The TYPE reply.
     pub kind: String,
-    /// The PTTL reply.
-    pub pttl: i64,
+    /// The expiry time in Unix milliseconds. Unlike a TTL, it does not depend on when it is read.
+    pub deadline: Option<u64>,
     /// The string, the elements in order, or the members or fields with their scores or values in order of bytes.
     pub items: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
+impl Value {
+    /// Whether both never expire, or do so at most `ms` apart.
+    pub fn expires_within(&self, ms: u64, other: &Self) -> bool {
+        match (self.deadline, other.deadline) {
+            (Some(own), Some(other)) => own.abs_diff(other) <= ms,
+            (own, other) => own == other,
+        }
+    }
+}
+
 impl fmt::Debug for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (pttl {}):", self.kind, self.pttl)?;
+        write!(f, "{} (deadline {:?}):", self.kind, self.deadline)?;
         let mut items = self.items.iter();
         items.try_for_each(|(item, value)| {
             write!(f, " \"{}\"=\"{}\"", item.escape_ascii(), value.escape_ascii())
@@ -61,7 +71,7 @@ pub fn value(ask: &mut Ask<'_>, key: &[u8]) -> Option<Value> {
         items.sort();
     }
     let pttl = ask(&call(&[b"PTTL", key])).integer().expect("PTTL answers an integer");
-    Some(Value { kind, pttl, items })
+    Some(Value { kind, deadline: u64::try_from(pttl).ok().map(|pttl| now_ms() + pttl), items })
 }
 
 /// Every key with its value.
@@ -71,7 +81,7 @@ pub fn all(ask: &mut Ask<'_>) -> BTreeMap<Vec<u8>, Value> {
     keys.into_iter().filter_map(|key| value(ask, &key).map(|value| (key, value))).collect()
 }
 
-/// Describes the differences, or returns an empty string. TTLs may differ by two seconds.
+/// Describes the differences, or returns an empty string. Expiry times may differ by two seconds.
 pub fn differences(ours: &BTreeMap<Vec<u8>, Value>, theirs: &BTreeMap<Vec<u8>, Value>) -> String {
     let mut text = String::new();
     for key in ours.keys().chain(theirs.keys().filter(|key| !ours.contains_key(*key))) {
@@ -87,9 +97,5 @@ pub fn differences(ours: &BTreeMap<Vec<u8>, Value>, theirs: &BTreeMap<Vec<u8>, V
 }
 
 fn same(ours: &Value, theirs: &Value) -> bool {
-    let forever = |value: &Value| value.pttl < 0;
-    ours.kind == theirs.kind
-        && ours.items == theirs.items
-        && forever(ours) == forever(theirs)
-        && ours.pttl.abs_diff(theirs.pttl) <= 2000
+    ours.kind == theirs.kind && ours.items == theirs.items && ours.expires_within(2000, theirs)
 }

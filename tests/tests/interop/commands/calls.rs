@@ -210,9 +210,7 @@ pub(super) fn differences(ours: &mut content::Ask<'_>, theirs: &mut content::Ask
     let theirs = content::all(&mut |call| without_defaults(&theirs(call)));
     for (key, value) in &mut ours {
         match theirs.get(key) {
-            Some(other) if value.pttl > 0 && value.pttl.abs_diff(other.pttl) < 60_000 => {
-                value.pttl = other.pttl
-            }
+            Some(other) if value.expires_within(60_000, other) => value.deadline = other.deadline,
             _ => {}
         }
     }
