@@ -5,7 +5,7 @@ use adapter::command::generic::shows_foreign_keys;
 use adapter::command::{Group, Handler, blocking};
 use adapter::error::Outcome;
 
-use super::commands::pubsub::publishes;
+use super::commands::pubsub::{changes_subscriptions, publishes};
 use super::commands::reads::ReadCall;
 use crate::local_commands::consistency::{ReadAtLevel, leveled};
 use crate::local_commands::in_log::script_reads_by_log;
@@ -40,7 +40,7 @@ pub(super) enum Kind {
     /// `MULTI`, and any command after it.
     Queued,
     Blocking,
-    PubSub,
+    Subscription,
     Watch,
     /// Any other command that the proxy answers itself.
     Front,
@@ -68,7 +68,9 @@ pub(super) fn classify(
         _ if session.transaction.is_some() || spec.name == "multi" => Action::Run(Kind::Queued, found),
         _ if blocking::waits(spec, args) => Action::Run(Kind::Blocking, found),
         _ if spec.group == Group::PubSub && publishes(spec) => Action::Run(Kind::Publish, found),
-        _ if spec.group == Group::PubSub => Action::Run(Kind::PubSub, found),
+        _ if spec.group == Group::PubSub && changes_subscriptions(spec) => {
+            Action::Run(Kind::Subscription, found)
+        }
         _ if spec.handler.may_write() || script_reads_by_log(spec, &session.user, tracks) => {
             Action::Run(Kind::Write, found)
         }

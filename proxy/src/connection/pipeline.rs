@@ -62,7 +62,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let show_later = admitted.as_ref().ok().and_then(|found| self.caller.announce(found.spec, &args));
             let action = classify(&self.caller.session, admitted, index, &args);
             self.dispatch(&mut group, action, index, &args).await?;
-            if self.caller.session.skip || group.is_full() {
+            if group.is_full() {
                 self.run_group(&mut group).await?;
             }
             if let Some(spec) = show_later {
@@ -155,9 +155,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Kind::Queued => self.queue(group, call, args).await,
             Kind::Blocking => Box::pin(self.add_blocking(group, call, args)).await,
             Kind::Front => Box::pin(self.add_front(group, call, args)).await,
-            Kind::PubSub => {
+            Kind::Subscription => {
                 self.run_group(group).await?;
-                Ok(Box::pin(self.run_pubsub(found, args)).await?)
+                Ok(Box::pin(self.run_subscription(found, args)).await?)
             }
             Kind::Watch => {
                 self.run_group(group).await?;

@@ -75,6 +75,8 @@ fn on_or_off(word: &[u8]) -> Outcome<bool> {
 /// `CLIENT REPLY ON|OFF|SKIP`; only ON is answered.
 fn reply(context: &mut Context<'_>, mode: &[u8]) -> Outcome<Option<Reply>> {
     let session = &mut context.session;
+    // In a transaction, it applies to the reply of `EXEC`.
+    session.answers_earlier = None;
     if arg::is(mode, "on") {
         (session.muted, session.skip) = (false, false);
         return Ok(Some(Reply::OK));

@@ -38,6 +38,8 @@ pub(crate) struct Session {
     pub(crate) skip: bool,
     /// `CLIENT REPLY SKIP`: the next command is not answered.
     pub(crate) skip_next: bool,
+    /// While an earlier command of the pipeline is answered: whether its reply is sent.
+    pub(crate) answers_earlier: Option<bool>,
     /// The client has asked for the cluster topology or sent `READONLY`, so it can follow redirects.
     pub(crate) cluster_aware: bool,
     /// Whether the client connected to `listen.sentinel`.
@@ -98,6 +100,7 @@ impl Session {
             muted: false,
             skip: false,
             skip_next: false,
+            answers_earlier: None,
             cluster_aware: false,
             is_sentinel: false,
             is_in_process: false,
@@ -165,7 +168,7 @@ impl Session {
 
     /// Whether the reply to the current command is sent.
     pub(crate) fn answers(&self) -> bool {
-        !self.muted && !self.skip
+        self.answers_earlier.unwrap_or(!self.muted && !self.skip)
     }
 
     /// Advances the one-command flags of `CLIENT REPLY SKIP` and `CLIENT CACHING` after a command.

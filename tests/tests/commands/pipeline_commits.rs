@@ -29,6 +29,13 @@ fn in_one_entry(client: &mut Client, text: &str) -> (Vec<Frame>, bool) {
     (replies, first == last)
 }
 
+/// Sends commands as one pipeline, without reading their replies.
+fn send(client: &mut Client, text: &str) {
+    let request = |line: &str| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    let requests = text.split(';').filter(|line| !line.is_empty()).flat_map(request);
+    std::io::Write::write_all(&mut client.stream, &Vec::from_iter(requests)).unwrap();
+}
+
 /// The leader and a follower.
 fn both(cluster: &Cluster) -> [usize; 2] {
     let leader = cluster.leader();
@@ -44,7 +51,12 @@ const ROUNDS: &[(&str, &str)] = &[
     ("ZINCRBY z 1 m;ZREVRANK z m;", "\"8\" :0"),
     ("LPUSH q job;BRPOP q 0;", ":1 [\"q\", \"job\"]"),
     ("SELECT 1;INCR d;SELECT 0;DECR d;", "+OK :8 +OK :-8"),
+    (
+        "MULTI;SELECT 2;INCR t;SELECT 0;DECR t;EXEC;",
+        "+OK +QUEUED +QUEUED +QUEUED +QUEUED [+OK, :8, +OK, :-8]",
+    ),
     ("INCR p;PUBLISH c m;", ":8 :0"),
+    ("INCR u;PUBSUB NUMSUB c;", ":8 [\"c\", :0]"),
     ("INCR c;CLUSTER KEYSLOT c;COMMAND GETKEYS GET c;ACL WHOAMI;", ":8 :7365 [\"c\"] \"default\""),
     ("GET r;INCR r;", "\"7\" :8"),
     ("PUBLISH c m;INCR s;PING;GET;", ":0 :8 +PONG -ERR wrong number of arguments for 'get' command"),
@@ -65,6 +77,48 @@ fn eight_rounds_share_one_log_entry() {
         }
         cluster.assert_equal_digests();
     });
+}
+
+#[test]
+fn suppressed_replies_end_no_entry() {
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    for index in both(&cluster) {
+        let mut client = cluster.client(index);
+        assert_eq!(client.ask("FLUSHALL"), "+OK");
+        let (skip, off, on) = ("CLIENT REPLY SKIP", "CLIENT REPLY OFF", "CLIENT REPLY ON");
+        let round = format!("INCR n;{skip};INCR n;GET n;{off};INCR n;GET n;PING;{on};");
+        send(&mut client, &format!("SET first 1;{};SET last 1;GET n;{skip};GET n;GET last", round.repeat(2)));
+        let replies = Vec::from_iter((0..10).map(|_| client.receive()));
+        assert_eq!(shown(&replies), "+OK :1 \"2\" +OK :4 \"5\" +OK +OK \"6\" \"1\"");
+        let revisions = client.call(&[b"RAFT.REVISION", b"first", b"last"]);
+        assert_eq!(revisions.items()[0], revisions.items()[1]);
+    }
+}
+
+#[test]
+fn a_pop_that_blocks_is_answered_in_its_own_reply_mode() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
+    for (before, after, expected) in
+        [("ON", "OFF", "+OK :1 [\"q\", \"job\"] +OK :3"), ("OFF", "ON", "+OK :2 +OK :3")]
+    {
+        let (mut client, mut other) = (cluster.client(0), cluster.client(0));
+        assert_eq!(other.ask("FLUSHALL"), "+OK");
+        let rest = format!("CLIENT REPLY {after};INCR n;CLIENT REPLY ON;INCR n");
+        send(&mut client, &format!("CLIENT REPLY {before};INCR n;BLPOP q 0;{rest}"));
+        other.await_info("clients", "blocked_clients:1");
+        other.ask("RPUSH q job");
+        let replies = Vec::from_iter((0..if before == "ON" { 5 } else { 4 }).map(|_| client.receive()));
+        assert_eq!(shown(&replies), expected);
+    }
+}
+
+#[test]
+fn a_token_in_a_pipeline_covers_the_write_before_it() {
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    let mut client = cluster.client(both(&cluster)[1]);
+    let (replies, is_one) = in_one_entry(&mut client, "RAFT.TOKEN;");
+    let revision = client.call(&[b"RAFT.REVISION", b"first"]);
+    assert_eq!((&replies[0], is_one), (revision.items()[0], true));
 }
 
 #[test]
@@ -136,9 +190,7 @@ fn the_commands_after_a_pop_that_blocks_run_once_after_it() {
         let (mut client, mut other) = (cluster.client(index), cluster.client(index));
         other.pipeline(&["FLUSHALL", "XGROUP CREATE x g 0 MKSTREAM"]);
         let text = format!("INCR n;{pop};INCR n;SELECT 1;MULTI;INCR n;EXEC;MULTI;SELECT 0");
-        let request = |line: &str| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        std::io::Write::write_all(&mut client.stream, &Vec::from_iter(text.split(';').flat_map(request)))
-            .unwrap();
+        send(&mut client, &text);
         other.await_info("clients", "blocked_clients:1");
         assert_eq!(shown(&other.pipeline(&["GET n", "SELECT 1", "GET n", "SELECT 0"])), "\"1\" +OK null +OK");
         other.pipeline(&["RPUSH q job", "XADD x 1 job 1"]);

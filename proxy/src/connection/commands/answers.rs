@@ -31,11 +31,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (mut steps, last) = (steps.into_iter(), self.counts.last());
         self.counts.show_last(&self.caller);
         self.commit(proposal, &mut steps, requests).await?;
-        while let Some(step) = steps.next() {
-            self.run_here(step.task, &mut steps, requests).await?;
+        while let Some(step) = self.next_step(&mut steps) {
+            self.run_here(step, &mut steps, requests).await?;
         }
+        self.caller.session.answers_earlier = None;
         self.counts.set_last(last);
         Ok(())
+    }
+
+    /// Takes the step whose reply is due.
+    fn next_step(&mut self, steps: &mut Steps) -> Option<Step> {
+        steps.next().inspect(|step| self.caller.session.answers_earlier = Some(step.is_answered))
     }
 
     /// Proposes until no command is deferred, and answers the steps up to the last one that is in the log.
@@ -57,12 +63,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.socket.reservation.take().filter(|_| proposed.as_ref().is_ok_and(is_large));
             let mut replies = proposed.map(Vec::into_iter);
             while left > 0
-                && let Some(step) = steps.next()
+                && let Some(step) = self.next_step(steps)
             {
                 left -= 1;
                 self.socket.reservation = reservation.take_if(|_| left == 0);
                 match step.logged {
-                    0 => self.run_here(step.task, steps, requests).await?,
+                    0 => self.run_here(step, steps, requests).await?,
                     _ => self.answer(step, &mut replies, requests).await?,
                 }
                 if left == 0 && !proposal.is_empty() {
@@ -161,6 +167,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn block(&mut self, call: Call, pop: Pop, requests: &Requests) -> Interrupt {
         let session = &mut self.caller.session;
         (session.database, session.transaction, session.tracker.is_caching) = (pop.database, None, false);
+        (session.muted, session.skip, session.skip_next) = (!session.answers(), false, false);
+        session.answers_earlier = None;
         self.caller.client.shown().database = pop.database;
         self.socket.reservation = None;
         let args: Vec<&[u8]> = requests.args(call.request).collect();
@@ -170,11 +178,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// Runs a task outside the log. Reads and messages take those of the `later` steps along that are like them.
-    async fn run_here(&mut self, task: Task, later: &mut Steps, requests: &Requests) -> Result<(), Closed> {
-        match task {
+    /// Runs a step outside the log. Reads and messages take those of the `later` steps along that are like them.
+    async fn run_here(&mut self, step: Step, later: &mut Steps, requests: &Requests) -> Result<(), Closed> {
+        match step.task {
             Task::Read(first) => {
-                let calls = take_alike(first, later, |task| match task {
+                let calls = take_alike(first, step.is_answered, later, |task| match task {
                     Task::Read(call) if call.consistency == first.consistency => Some(*call),
                     _ => None,
                 });
@@ -182,7 +190,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             Task::Publish(first) => {
                 let alike = |task: &Task| if let Task::Publish(call) = task { Some(*call) } else { None };
-                let calls = take_alike(first, later, alike);
+                let calls = take_alike(first, step.is_answered, later, alike);
                 Box::pin(self.publish_messages(&calls, requests)).await
             }
             Task::Exec(exec) => Box::pin(self.run_reading_exec(exec, requests)).await,
@@ -210,8 +218,14 @@ fn is_null(reply: &Reply) -> bool {
 }
 
 /// Returns `first`, and what `alike` finds in the next steps, which are removed.
-fn take_alike<T>(first: T, later: &mut Steps, alike: impl Fn(&Task) -> Option<T>) -> Vec<T> {
-    let count = later.as_slice().iter().map_while(|step| alike(&step.task)).count();
+fn take_alike<T>(
+    first: T,
+    is_answered: bool,
+    later: &mut Steps,
+    alike: impl Fn(&Task) -> Option<T>,
+) -> Vec<T> {
+    let is_alike = |step: &&Step| step.is_answered == is_answered && alike(&step.task).is_some();
+    let count = later.as_slice().iter().take_while(is_alike).count();
     let mut all = Vec::with_capacity(1 + count);
     all.push(first);
     all.extend(later.take(count).filter_map(|step| alike(&step.task)));

@@ -133,6 +133,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         transaction.queued_by(&self.caller.session.user);
         self.record_denials(call.found, &mut transaction);
+        if transaction.selected == Some(self.caller.session.database) && !transaction.has_other_rights() {
+            Box::pin(self.run_selects(&mut transaction.queued)).await;
+        }
         let said = self.run_tracking_commands(&transaction.queued).await;
         // Whether the proxy's own commands run depends on the outcome. Monitors see the commands only after it.
         let affects_later = |it: &Queued| match it {
@@ -157,7 +160,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             logged = exec.join(&mut group.proposal, commands);
         }
         self.counts.set_last(Some(call.found));
-        group.push(Task::Exec(exec), logged);
+        group.push(&self.caller.session, Task::Exec(exec), logged);
         if ends_group { self.run_group(group).await } else { Ok(()) }
     }
 
@@ -274,6 +277,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.put(reply).await?;
         }
         Ok(())
+    }
+
+    /// Runs the `SELECT` commands of a transaction that ends in the database in which it began. Later commands then do not
+    /// depend on its outcome.
+    async fn run_selects(&mut self, queued: &mut [Queued]) {
+        for command in queued {
+            if let Queued::Front(found, args) = command
+                && found.spec.name == "select"
+            {
+                let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
+                *command = Queued::Answered(self.ask_front(*found, &args).await.unwrap_or(Reply::Null));
+            }
+        }
     }
 
     /// Runs the queued tracking commands first, because they determine which reads are tracked.

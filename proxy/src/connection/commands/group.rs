@@ -22,6 +22,7 @@ use crate::connection::proposal::{MAX_DEFERRABLE_BYTES, Proposal};
 use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
+use crate::session::Session;
 
 /// A group runs once its proposal reaches this size, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;
@@ -47,6 +48,8 @@ pub(super) struct Step {
     pub(super) task: Task,
     /// How many commands of the proposal are its own. With none, it runs on this node.
     pub(super) logged: usize,
+    /// Whether `CLIENT REPLY` lets its reply be sent.
+    pub(super) is_answered: bool,
 }
 
 /// A command and the index of its request.
@@ -82,11 +85,11 @@ impl<'a> Group<'a> {
     }
 
     /// Appends a step, whose `logged` commands are the last of the proposal.
-    pub(super) fn push(&mut self, task: Task, logged: usize) {
+    pub(super) fn push(&mut self, session: &Session, task: Task, logged: usize) {
         if self.steps.len() == 1 {
             self.steps.reserve(self.requests.len().min(MAX_RESERVED_STEPS));
         }
-        self.steps.push(Step { task, logged });
+        self.steps.push(Step { task, logged, is_answered: session.answers() });
         if logged > 0 {
             self.covered = self.steps.len();
         }
@@ -99,7 +102,7 @@ impl<'a> Group<'a> {
 
     /// Whether the last step is a message that bypasses the log.
     fn ends_in_message(&self) -> bool {
-        matches!(self.steps.last(), Some(Step { task: Task::Publish(_), logged: 0 }))
+        matches!(self.steps.last(), Some(Step { task: Task::Publish(_), logged: 0, .. }))
     }
 
     /// Whether the group needs a commit or a read barrier.
@@ -134,7 +137,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         push_command(&mut group.proposal, &in_log, spec, args);
         let blocking = |wait| Task::Blocking(call, Box::new(Pop { place: 0, database, wait }));
-        group.push(wait.map_or(Task::Write(call), blocking), 1);
+        group.push(&self.caller.session, wait.map_or(Task::Write(call), blocking), 1);
         Ok(())
     }
 
@@ -169,14 +172,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.log_steps(group);
         }
         self.counts.set_last(Some(call.found));
-        group.push(Task::Read(call), 0);
+        group.push(&self.caller.session, Task::Read(call), 0);
     }
 
     /// Adds `PUBLISH` or `SPUBLISH`. It bypasses the log unless it would then need a round trip of its own.
     pub(crate) async fn add_publish(&mut self, group: &mut Group<'_>, call: Call) -> Result<(), Interrupt> {
         let follows_message = group.ends_in_message();
         self.counts.set_last(Some(call.found));
-        group.push(Task::Publish(call), 0);
+        group.push(&self.caller.session, Task::Publish(call), 0);
         if self.caller.session.subscribed.is_some() {
             // A subscriber receives its own message right after each reply.
             self.run_group(group).await?;
@@ -188,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Adds a handover, for which the leader stops the proposal if clients are blocked on the keys.
     pub(crate) fn add_handover(&mut self, group: &mut Group<'_>, keys: Vec<KeyHash>) {
-        group.push(Task::Handover(keys), 0);
+        group.push(&self.caller.session, Task::Handover(keys), 0);
         if !group.proposal.is_empty() {
             self.log_steps(group);
         }
@@ -199,7 +202,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if group.is_empty() {
             return self.put(&reply).await;
         }
-        group.push(Task::Reply(reply), 0);
+        group.push(&self.caller.session, Task::Reply(reply), 0);
         Ok(())
     }
 

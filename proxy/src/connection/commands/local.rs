@@ -36,13 +36,13 @@ impl Effect {
         match (found.parent.map(|parent| parent.name), found.spec.name) {
             (None, "wait") if is_implied(1) => Self::None,
             (None, "waitaof") if is_implied(2) => Self::None,
-            (None, "ping" | "echo" | "time" | "command")
+            (None, "ping" | "echo" | "time" | "command" | "role" | "raft.token")
             | (Some("client"), "id" | "getname" | "setname" | "setinfo")
             | (Some("cluster"), "keyslot" | "myid" | "nodes" | "shards" | "slots")
             | (Some("config"), "get")
             | (Some("acl"), "whoami")
-            | (Some("command"), _) => Self::None,
-            (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching") => {
+            | (Some("command" | "pubsub"), _) => Self::None,
+            (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching" | "reply") => {
                 Self::Admission
             }
             _ => Self::Server,
@@ -66,19 +66,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             _ if group.is_empty() => self.run_front(call.found, args).await?,
             Effect::Admission => {
-                let reply = self.ask_front(call.found, args).await;
-                group.push(Task::Reply(reply.unwrap_or(Reply::Null)), 0);
+                if let Some(reply) = self.ask_front(call.found, args).await {
+                    group.push(&self.caller.session, Task::Reply(reply), 0);
+                }
             }
             Effect::None => {
                 self.counts.set_last(Some(call.found));
-                group.push(Task::Local(call), 0);
+                group.push(&self.caller.session, Task::Local(call), 0);
             }
         }
         Ok(())
     }
 
     /// Runs one of the proxy's own commands, and adds its reply.
-    pub(super) async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+    async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         let session = &mut self.caller.session;
         if found.parent.is_none() && found.spec.name == "reset" && session.subscribed.take().is_some() {
             self.store.has_resubscribed = !session.is_sentinel;

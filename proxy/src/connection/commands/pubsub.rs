@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use adapter::command::{Group as Commands, Handler};
+use adapter::command::Handler;
 use adapter::{Reply, Spec};
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -117,13 +117,9 @@ pub(crate) fn is_barred(session: &Session, found: &Found) -> bool {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Runs a Pub/Sub command that publishes nothing.
-    pub(crate) async fn run_pubsub(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        debug_assert!(found.spec.group == Commands::PubSub, "another command");
-        let Some(confirmations) = self.change_subscriptions(found, args) else {
-            return self.run_front(found, args).await;
-        };
-        for confirmation in confirmations {
+    /// Runs a command that subscribes or unsubscribes.
+    pub(crate) async fn run_subscription(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+        for confirmation in self.change_subscriptions(found, args).into_iter().flatten() {
             self.socket.answer(&self.caller, &confirmation);
             if self.socket.is_due_for_count() {
                 self.store.await_joining().await;
