@@ -34,7 +34,7 @@ static OPTIONS: &[ConfigOption] = &[
     option!(raft.max_append_bytes: size(64 * KIB..=256 * MIB), "size", "64KiB to 256MiB", Text,
         "The maximum size of the entries in one replication request. A larger entry is sent alone."),
     option!(raft.entry_cache_bytes: size(MIB..=64 * GIB), "size", "1MiB to 64GiB", Text,
-        "Recent log entries kept in memory, so that replication and apply don't read them back from disk. The log's write buffer is a quarter of it, and 16MiB at most."),
+        "The most memory for log entries that are still to be replicated or applied, so that they need not be read back from disk. The log's write buffer is a quarter of it, and 16MiB at most."),
     live!(raft.snapshot_log_bytes: size(64 * KIB..=1024 * GIB), "size", "64KiB to 1024GiB", Text,
         "The log growth after which a snapshot is taken and the log before it is purged."),
     live!(raft.incremental_snapshot_bytes: size(0..=1024 * 1024 * GIB), "size", "0 to 1048576GiB", Text,

@@ -10,8 +10,10 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use adapter::error::is_disk_full;
+use bytes::Bytes;
 use nix::fcntl::OFlag;
 
 use super::blocks::{BLOCK, Blocks};
@@ -21,6 +23,7 @@ use crate::disk_space;
 pub(super) const ALIGNMENT: usize = 8;
 /// A new file is preallocated by writing this many zeros at a time.
 const STEP: usize = 1024 * 1024;
+static ZEROS: LazyLock<Bytes> = LazyLock::new(|| Blocks::zeros(STEP).into_bytes());
 /// For records that average this size, writing zeros first costs more than growing the file with each.
 const LARGE_RECORD: usize = 64 * 1024;
 /// The buffer capacity retained between records.
@@ -116,7 +119,7 @@ impl AppendFile {
         }
         let start = std::mem::replace(&mut self.allocated, end);
         if self.average < LARGE_RECORD && end - start < STEP as u64 {
-            match self.file.write_all_at(Blocks::zeros(STEP).whole(), start) {
+            match self.file.write_all_at(&ZEROS, start) {
                 Ok(()) => self.allocated = start + STEP as u64,
                 // Take exactly one step of the disk reserve. Another program would take any part that is left.
                 Err(error) if is_disk_full(&error) => {

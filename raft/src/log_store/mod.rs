@@ -298,7 +298,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
-        self.reader()
+        self.reader().following()
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {

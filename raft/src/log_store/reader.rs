@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::core::Core;
 use super::device::DiskError;
-use super::window;
+use super::window::{self, Cursor};
 use crate::disk_space::DiskSpace;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 use crate::{TypeConfig, host};
@@ -27,11 +27,17 @@ type Membership = openraft::Membership<NodeId, Peer>;
 #[derive(Clone)]
 pub struct LogReader {
     shared: Arc<Core>,
+    cursor: Option<Cursor>,
 }
 
 impl LogReader {
     pub(super) fn new(shared: Arc<Core>) -> Self {
-        Self { shared }
+        Self { shared, cursor: None }
+    }
+
+    /// A reader that follows the end of the log. The entries from its last limited read on stay in memory, if they fit.
+    pub(crate) fn following(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared), cursor: Some(self.shared.window().add_cursor()) }
     }
 
     /// The state of the log's disk.
@@ -46,6 +52,7 @@ impl LogReader {
     /// Records the applied index and the membership at that index.
     pub(crate) fn applied(&self, index: u64, members: &StoredMembership) {
         self.shared.early.applied(index, members);
+        self.shared.window().set_applied(index);
     }
 
     /// Subscribes to appends. An entry can be read as soon as it is announced, before it is durable.
@@ -203,6 +210,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+        if let Some(cursor) = &self.cursor {
+            cursor.store(start, Ordering::Relaxed);
+        }
         let entries = self.read(start..end, self.shared.options.max_append_bytes).await?;
         // A deposed leader may still be replicating entries that its successor has truncated. An error would be fatal
         // to the node, whereas openraft sends an empty result as a heartbeat and retries.

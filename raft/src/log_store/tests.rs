@@ -254,6 +254,33 @@ fn the_window_evicts_only_durable_entries() {
     assert!(window.append(&[entry(2, 6, 1)]).is_err(), "a hole");
 }
 
+#[test]
+fn the_window_keeps_only_a_few_entries_that_no_one_will_read() {
+    let filled = |total: usize| {
+        let mut window = Window::new(usize::MAX, &super::device::Recovered::default());
+        let rest = total - 2 * super::window::size(&entry(1, 1, 0));
+        let (ticket, _) = window.append(&[entry(1, 1, 0), entry(1, 2, rest)]).unwrap();
+        window.set_durable(ticket);
+        window
+    };
+    let kept = |window: &mut Window, applied| {
+        window.set_applied(applied);
+        window.usage().0
+    };
+    let spare = super::window::SPARE_BYTES;
+    assert_eq!([spare - 1, spare, spare + 1].map(|total| kept(&mut filled(total), 2)), [2, 2, 1]);
+    let mut window = filled(2 * spare);
+    assert_eq!(kept(&mut window, 0), 2);
+    let cursor = window.add_cursor();
+    let read_from = |index| cursor.store(index, std::sync::atomic::Ordering::Relaxed);
+    read_from(1);
+    assert_eq!(kept(&mut window, 2), 2);
+    read_from(2);
+    assert_eq!(kept(&mut window, 2), 1);
+    drop(cursor);
+    assert_eq!(kept(&mut window, 2), 0);
+}
+
 #[tokio::test]
 async fn entries_that_left_the_window_are_read_from_disk() {
     let directory = tempfile::tempdir().unwrap();

@@ -2,12 +2,21 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use openraft::EntryPayload;
 
 use super::device::Recovered;
 use crate::codec;
 use crate::types::{Entry, LogId};
+
+/// Entries that no one is expected to read are dropped while the window is larger than this. Their memory is then reused
+/// while it is in the CPU's caches.
+pub(super) const SPARE_BYTES: usize = 2 << 20;
+
+/// The index from which a reader will go on reading.
+pub(super) type Cursor = Arc<AtomicU64>;
 
 /// An entry does not follow the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,6 +46,9 @@ pub(super) struct Window {
     appended: u64,
     /// Appends up to this ticket are on disk.
     durable: u64,
+    /// The first index that is not applied.
+    unapplied: u64,
+    cursors: Vec<Weak<AtomicU64>>,
 }
 
 #[derive(Debug)]
@@ -74,7 +86,34 @@ impl Window {
         let committed =
             if recovered.committed.as_ref().is_some_and(beyond) { last } else { recovered.committed };
         let (items, bytes, appended, durable) = (VecDeque::new(), 0, 0, 0);
-        Self { last, purged, committed, attended: false, items, bytes, max_bytes, appended, durable }
+        let (attended, unapplied, cursors) = (false, 0, Vec::new());
+        Self {
+            last,
+            purged,
+            committed,
+            attended,
+            items,
+            bytes,
+            max_bytes,
+            appended,
+            durable,
+            unapplied,
+            cursors,
+        }
+    }
+
+    /// Returns a cursor. While it exists, the entries from its index on are kept up to the size limit.
+    pub(super) fn add_cursor(&mut self) -> Cursor {
+        let cursor = Arc::new(AtomicU64::new(u64::MAX));
+        self.cursors.retain(|cursor| cursor.strong_count() > 0);
+        self.cursors.push(Arc::downgrade(&cursor));
+        cursor
+    }
+
+    /// Notes that the entries up to `index` are applied.
+    pub(super) fn set_applied(&mut self, index: u64) {
+        self.unapplied = index + 1;
+        self.evict();
     }
 
     /// Appends entries and returns the append's ticket and size. If they would leave a gap, fails and adds nothing.
@@ -183,8 +222,12 @@ impl Window {
     }
 
     fn evict(&mut self) {
-        while self.bytes > self.max_bytes
-            && self.items.front().is_some_and(|item| item.ticket <= self.durable)
+        let cursors =
+            self.cursors.iter().filter_map(|cursor| Some(cursor.upgrade()?.load(Ordering::Relaxed)));
+        let needed_from = cursors.fold(self.unapplied, u64::min);
+        while let Some(Item { entry, ticket, .. }) = self.items.front()
+            && *ticket <= self.durable
+            && (self.bytes > self.max_bytes || self.bytes > SPARE_BYTES && entry.log_id.index < needed_from)
         {
             self.pop_front();
         }

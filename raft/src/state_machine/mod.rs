@@ -149,7 +149,7 @@ impl KiwiStateMachine {
         let backup_source = Source {
             cluster_id: cluster_id.clone(),
             read_views: Arc::clone(&read_views),
-            log: log.clone(),
+            log: log.following(),
             history: Arc::clone(&history),
             progress: progress.subscribe(),
             guard: Arc::default(),
