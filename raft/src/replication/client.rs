@@ -239,7 +239,7 @@ impl RaftNetworkClient {
 impl RaftNetwork<TypeConfig> for RaftNetworkClient {
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         if let Some(entry) = wire::newer_than_vote(&rpc) {
@@ -263,10 +263,11 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
                 None => self.pipeline = None,
             }
         }
-        if rpc.entries.is_empty() && self.follower.commits.hold(&self.follower, &rpc) {
-            return Ok(AppendEntriesResponse::Success);
-        }
         let (vote, commit) = (rpc.vote, rpc.leader_commit);
+        match self.follower.commits.hold(&self.follower, &rpc) {
+            Some(_) if rpc.entries.is_empty() => return Ok(AppendEntriesResponse::Success),
+            told => rpc.leader_commit = told.or(commit),
+        }
         let end = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let answer = self.send(rpc, option.hard_ttl()).await?;
         let answer = self.follower.check_response(asked, answer).map_err(RPCError::Unreachable)?;

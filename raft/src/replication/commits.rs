@@ -9,6 +9,9 @@
 //!   received its reply there and may read next;
 //! - otherwise sent after [`MAX_HOLD_TIME`].
 //!
+//! For the first half of that time, small appends do not carry the new commit index either. The follower then applies
+//! several entries as one run, which costs little more than one of them.
+//!
 //! **Safety.** An empty append carries only the leader's vote and commit index. Its response tells openraft nothing
 //! about the follower's log, only that the follower is reachable, so nothing is held for a follower that did not accept
 //! this leader's last append. Lease promises are recorded from real responses only. Heartbeats carry no new commit
@@ -26,10 +29,12 @@ use tokio::time::{Instant, sleep};
 use super::encoded::EncodedEntries;
 use super::follower::ReplicationTarget;
 use crate::TypeConfig;
-use crate::types::{NodeId, Vote};
+use crate::types::{LogId, NodeId, Vote, batch_bytes};
 
 /// How long an append is held. It exceeds the usual gap between a single client's writes.
 const MAX_HOLD_TIME: Duration = Duration::from_millis(5);
+/// Merging runs saves nothing if the entries of an append are larger.
+const SMALL_APPEND_BYTES: usize = 32 << 10;
 /// The timeout for sending a held append.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -52,7 +57,7 @@ struct Follower {
     /// failure.
     follows: Option<Vote>,
     /// The highest commit index sent, or being sent, to the follower.
-    told: u64,
+    told: Option<LogId>,
     /// The highest commit index that a client on the follower needs.
     awaited: u64,
     held: Option<Held>,
@@ -67,7 +72,8 @@ struct Held {
 impl Follower {
     /// Whether the notification of this commit index may be deferred.
     fn can_wait(&self, leader: Vote, committed: u64) -> bool {
-        committed > self.told && self.awaited <= self.told && self.follows == Some(leader)
+        let told = index(self.told);
+        committed > told && self.awaited <= told && self.follows == Some(leader)
     }
 }
 
@@ -82,37 +88,52 @@ impl Held {
     }
 }
 
+/// Whether an empty append can take over this one's commit notification, which has been held for so long.
+fn may_omit_commit(append: &AppendEntriesRequest<TypeConfig>, held_for: Duration) -> bool {
+    // A follower commits no further than the end of an append.
+    append.entries.is_empty()
+        || held_for < MAX_HOLD_TIME / 2
+            && append.leader_commit <= append.prev_log_id
+            && append.entries.iter().map(batch_bytes).sum::<usize>() <= SMALL_APPEND_BYTES
+}
+
 fn committed(append: &AppendEntriesRequest<TypeConfig>) -> u64 {
-    append.leader_commit.map_or(0, |committed| committed.index)
+    index(append.leader_commit)
+}
+
+fn index(entry: Option<LogId>) -> u64 {
+    entry.map_or(0, |entry| entry.index)
 }
 
 impl Commits {
-    /// Holds an empty append if it can be deferred. Returns whether it was held.
+    /// Holds the commit notification of an append if it can be deferred. If so, returns the commit index that the follower
+    /// knows.
     pub(super) fn hold(
         self: &Arc<Self>,
         target: &ReplicationTarget,
         append: &AppendEntriesRequest<TypeConfig>,
-    ) -> bool {
+    ) -> Option<LogId> {
         let mut state = self.lock();
         let follower = state.followers.entry(target.id).or_default();
-        if !follower.can_wait(append.vote, committed(append)) {
-            return false;
+        let since = follower.held.as_ref().map_or_else(Instant::now, |held| held.since);
+        if !follower.can_wait(append.vote, committed(append)) || !may_omit_commit(append, since.elapsed()) {
+            return None;
         }
-        let since = follower.held.take().map_or_else(Instant::now, |held| held.since);
-        follower.held = Some(Held { target: target.clone(), append: append.clone(), since });
+        let (told, append) = (follower.told?, AppendEntriesRequest { entries: Vec::new(), ..*append });
+        follower.held = Some(Held { target: target.clone(), append, since });
         state.is_used = true;
         if !std::mem::replace(&mut state.is_watched, true) {
             crate::spawn(Arc::clone(self).watch());
         }
-        true
+        Some(told)
     }
 
     /// Records that an append is being sent, and drops a held append that it supersedes.
     pub(super) fn leaves(&self, follower: NodeId, append: &AppendEntriesRequest<TypeConfig>) {
         let mut state = self.lock();
         let follower = state.followers.entry(follower).or_default();
-        (follower.follows, follower.told) = (None, follower.told.max(committed(append)));
-        if follower.held.as_ref().is_some_and(|held| committed(&held.append) <= follower.told) {
+        (follower.follows, follower.told) = (None, follower.told.max(append.leader_commit));
+        if follower.held.as_ref().is_some_and(|held| committed(&held.append) <= index(follower.told)) {
             follower.held = None;
         }
     }
@@ -124,7 +145,7 @@ impl Commits {
         if is_taken {
             follower.follows = Some(leader);
         } else {
-            follower.told = 0;
+            follower.told = None;
         }
     }
 
@@ -135,7 +156,7 @@ impl Commits {
             // This node has never replicated to `node`.
             let Some(follower) = state.followers.get_mut(&node) else { return };
             follower.awaited = follower.awaited.max(index);
-            if follower.told < index { follower.held.take() } else { None }
+            if self::index(follower.told) < index { follower.held.take() } else { None }
         };
         if let Some(held) = held {
             crate::spawn(held.send());
@@ -178,10 +199,11 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use openraft::CommittedLeaderId;
+    use adapter::{Batch, CommandBuffer};
+    use openraft::{CommittedLeaderId, EntryPayload};
 
     use super::*;
-    use crate::types::LogId;
+    use crate::types::Entry;
 
     fn append(term: u64, committed: u64) -> AppendEntriesRequest<TypeConfig> {
         let committed = LogId::new(CommittedLeaderId::new(term, 1), committed);
@@ -191,6 +213,30 @@ mod tests {
 
     fn leader(term: u64) -> Vote {
         Vote::new_committed(term, 1)
+    }
+
+    #[test]
+    fn only_a_small_append_omits_a_recent_commit_that_precedes_its_entries() {
+        let omits = |bytes: usize, prev, held_for| {
+            let log_id = |index| LogId::new(CommittedLeaderId::new(3, 1), index);
+            let entry = |value: usize| {
+                let mut commands = CommandBuffer::default();
+                commands.push(&[&vec![0; value][..]]);
+                Entry {
+                    log_id: log_id(prev + 1),
+                    payload: EntryPayload::Normal(Batch::new(0, 0, [&commands])),
+                }
+            };
+            let entries = vec![entry(bytes - batch_bytes(&entry(0)))];
+            let append = AppendEntriesRequest { prev_log_id: Some(log_id(prev)), entries, ..append(3, 5) };
+            may_omit_commit(&append, held_for)
+        };
+        let (half, step) = (MAX_HOLD_TIME / 2, Duration::from_micros(1));
+        let sizes = [SMALL_APPEND_BYTES - 1, SMALL_APPEND_BYTES, SMALL_APPEND_BYTES + 1];
+        assert_eq!(sizes.map(|bytes| omits(bytes, 5, Duration::ZERO)), [true, true, false]);
+        assert_eq!([4, 5, 6].map(|prev| omits(100, prev, Duration::ZERO)), [false, true, true]);
+        assert_eq!([half - step, half, half + step].map(|time| omits(100, 5, time)), [true, false, false]);
+        assert!(may_omit_commit(&append(3, 5), MAX_HOLD_TIME));
     }
 
     #[test]

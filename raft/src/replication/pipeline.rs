@@ -95,7 +95,8 @@ impl Pipeline {
         let prev =
             rpc.prev_log_id.filter(|prev| rpc.vote == self.vote && *prev <= *self.acknowledged.borrow())?;
         if rpc.entries.is_empty() || rpc.leader_commit > *self.commit.borrow() {
-            let is_held = follower.commits.hold(follower, &header(self.vote, prev, rpc.leader_commit));
+            let is_held =
+                follower.commits.hold(follower, &header(self.vote, prev, rpc.leader_commit)).is_some();
             self.commit.send_if_modified(|commit| {
                 *commit = rpc.leader_commit;
                 !is_held
