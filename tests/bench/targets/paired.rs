@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::probe::settle;
 use super::rates::{ROWS, Row, Sample, prepare, sample};
 use super::table::{Bound, Measured, Table, figure};
 use super::{Plan, applications};
@@ -57,6 +58,8 @@ fn compare(
     for round in 0..plan.rounds(120, 6) {
         if row.needs_setup(round) {
             systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
+            // Otherwise the system that was filled last would pay for its flushes.
+            settle(&Vec::from_iter(systems.all().iter().flat_map(|system| system.pids.clone())));
         }
         let changed = select(round);
         let run = |at: usize| sample(&systems.all()[at], row, plan.sample_time(1.0, 0.6), round);
