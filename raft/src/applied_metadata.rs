@@ -13,6 +13,9 @@ use crate::dedup::Table;
 use crate::types::{LogId, NodeId, StoredMembership};
 use crate::version;
 
+/// Enough for the position of a small cluster.
+const USUAL_MARK_BYTES: usize = 512;
+
 /// The replicated state other than user data, as of the last applied entry.
 ///
 /// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part.
@@ -126,7 +129,7 @@ impl AppliedMetadata {
     /// Encodes the mark as an adapter position.
     pub(crate) fn position(&self) -> Result<Position, MarkError> {
         let failed = MarkError::Unencodable;
-        let mut mark = Vec::new();
+        let mut mark = Vec::with_capacity(USUAL_MARK_BYTES);
         postcard::to_extend(&(&self.applied, &self.membership, &self.used), &mut mark).map_err(failed)?;
         // Version 1 has no chunked writes, and its format omits this part.
         if self.version > version::FIRST || self.upload.is_some() {

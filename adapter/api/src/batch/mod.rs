@@ -403,6 +403,8 @@ impl<'a> Commands<'a> {
 fn read_command<'a>(rest: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Result<Option<u8>, StorageError> {
     args.clear();
     let head = Head::decode(read_u32(rest)?);
+    // The count is not validated yet, but every argument takes at least its length.
+    args.reserve((head.argc as usize).min(rest.len() / size_of::<u32>()));
     for _ in 0..head.argc {
         let length = read_u32(rest)? as usize;
         let (arg, tail) =

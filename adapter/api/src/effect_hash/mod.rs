@@ -23,29 +23,31 @@ pub struct BatchHash {
     pub hash: u64,
     /// A short hash for each command that may write.
     pub commands: Vec<u16>,
-    /// The names of those commands. Each holds from its position in `commands` up to the next.
-    names: Vec<(usize, &'static str)>,
+    /// For each of those commands, the position of its name in `names`.
+    called: Vec<u16>,
+    /// The distinct names.
+    names: Vec<&'static str>,
 }
 
 impl BatchHash {
     /// The name of the first command whose effects differ from those on another replica.
     pub fn first_difference(&self, commands: &[u16]) -> Option<&'static str> {
         let position = self.commands.iter().zip(commands).position(|(own, other)| own != other)?;
-        self.names.iter().rfind(|(from, _)| *from <= position).map(|(_, name)| *name)
+        self.names.get(usize::from(*self.called.get(position)?)).copied()
     }
 
     /// The memory that it takes.
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
-            + self.commands.capacity() * size_of::<u16>()
-            + self.names.capacity() * size_of::<(usize, &str)>()
+            + (self.commands.capacity() + self.called.capacity()) * size_of::<u16>()
+            + self.names.capacity() * size_of::<&str>()
     }
 
     /// Adds the next command.
     pub fn push(&mut self, name: &'static str, effects: CommandHash) {
-        if self.names.last().is_none_or(|(_, last)| !std::ptr::eq(*last, name)) {
-            self.names.push((self.commands.len(), name));
-        }
+        let known = self.names.iter().position(|known| std::ptr::eq(*known, name));
+        self.called.push(known.unwrap_or(self.names.len()) as u16);
+        self.names.extend(known.is_none().then_some(name));
         self.commands.push(effects.sum as u16);
         self.hash = mix(self.hash, effects.sum);
     }

@@ -124,6 +124,7 @@ impl EmbeddedAdapter {
         let began = Instant::now();
         let lookahead = Lookahead::new(&store, run, &self.waiting);
         let mut txn = Txn::begin(&store, remote);
+        txn.reserve(run.batches.iter().map(|batch| batch.count() as usize).sum());
         txn.source.on_miss = Some(&lookahead);
         txn.source.gathered = self.listeners.begin();
         let mut replies = Vec::with_capacity(run.batches.len());

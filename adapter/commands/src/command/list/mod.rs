@@ -44,6 +44,9 @@ fn element_index(index: i64, len: u64) -> Option<u64> {
     (place < len).then_some(place)
 }
 
+/// A reply starts with room for up to this many elements.
+const RESERVED_ELEMENTS: u64 = 128;
+
 /// Copies up to `count` elements, starting at index `from`.
 fn collect(
     keyspace: &dyn Keyspace,
@@ -52,7 +55,7 @@ fn collect(
     direction: Direction,
     count: u64,
 ) -> Outcome<Vec<Bytes>> {
-    let mut elements = Vec::new();
+    let mut elements = Vec::with_capacity(count.min(RESERVED_ELEMENTS) as usize);
     keyspace.list_visit(key, from, direction, &mut |_, element| {
         elements.push(Bytes::copy_from_slice(element));
         if elements.len() as u64 == count { Flow::Break(()) } else { Flow::Continue(()) }

@@ -71,7 +71,8 @@ impl Store {
         if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
             return Ok(());
         }
-        let (mut commands, mut args, mut names) = (batch.commands(), Vec::new(), Vec::new());
+        let (mut commands, mut args) = (batch.commands(), Vec::new());
+        let mut names = Vec::with_capacity(batch.count() as usize);
         while commands.next_into(&mut args)? {
             names.extend(likely_key(&args));
         }

@@ -54,6 +54,8 @@ const SLACK: usize = 128;
 const MAX_UNUSED: usize = 32;
 /// The most keys that a run remembers as absent.
 const MAX_ABSENT: usize = 256;
+/// The most records for which a run starts with room.
+const MAX_RESERVED_RECORDS: usize = 1024;
 
 /// Which effects may be spilled to the store before the run is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -417,6 +419,13 @@ impl<'s> Txn<'s> {
             Overlay::new(store, remote, Spill::NewVersions, store.state(), store.layers()),
             store.now_ms(),
         )
+    }
+
+    /// Makes room for the records of about this many commands, before the first of them.
+    pub(crate) fn reserve(&mut self, commands: usize) {
+        let records = &mut self.source.pending[Family::Meta as usize];
+        debug_assert!(records.is_empty(), "the run has begun");
+        *records = Effects::for_writes(Family::Meta, commands.min(MAX_RESERVED_RECORDS));
     }
 
     /// Begins a run on a snapshot, beside the real runs. It must be dropped, not committed.
