@@ -426,9 +426,9 @@ impl Warm {
         result
     }
 
-    /// Collects garbage once the heap has both doubled and grown by [`MIN_GARBAGE`].
+    /// Collects garbage once the heap has both tripled and grown by [`MIN_GARBAGE`].
     fn collect(&mut self) -> Result<(), Failed> {
-        let is_due = self.sandbox.lua.used_memory() > self.live + MIN_GARBAGE.max(self.live);
+        let is_due = self.sandbox.lua.used_memory() > self.live + MIN_GARBAGE.max(2 * self.live);
         if is_due { self.collect_now() } else { Ok(()) }
     }
 

@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::Class;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use smallvec::SmallVec;
 
 use crate::command::key_spec::{self, KeyUse};
 use crate::command::syntax::{self, Argument};
@@ -493,13 +494,13 @@ impl Spec {
     }
 
     /// The indices of the keys in `args`; none if the call is malformed.
-    pub fn key_indices(&self, args: &[&[u8]]) -> Vec<usize> {
+    pub fn key_indices(&self, args: &[&[u8]]) -> SmallVec<usize, 4> {
         let number_at = |index: usize| {
             let text = args.get(index).and_then(|text| std::str::from_utf8(text).ok());
             text.and_then(|text| text.parse::<usize>().ok()).unwrap_or(0)
         };
         match self.keys {
-            Keys::None => Vec::new(),
+            Keys::None => SmallVec::new(),
             Keys::Range { first, last, step } => {
                 let last = if last < 0 { args.len() as i64 + i64::from(last) } else { i64::from(last) };
                 (first as usize..=last.max(0) as usize)
@@ -514,7 +515,7 @@ impl Spec {
                 extra.into_iter().chain(behind).collect()
             }
             Keys::CountedPairs => (2..args.len()).step_by(2).take(number_at(1)).collect(),
-            Keys::Found(find) => find(args),
+            Keys::Found(find) => find(args).into(),
         }
     }
 }
