@@ -11,6 +11,9 @@ use crate::embedded::db::rows::{AllEffects, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::StagedArguments;
 
+/// The undo log keeps room for this many entries. That of a large command is freed before its effects are committed.
+const KEPT_LOG_ENTRIES: usize = 1024;
+
 /// The savepoints of a run. Only the innermost logs changes.
 #[derive(Default)]
 pub(super) struct Savepoints {
@@ -83,6 +86,12 @@ impl Savepoints {
         None
     }
 
+    /// Empties the undo log after the outermost savepoint.
+    fn clear_log(&mut self) {
+        self.log.clear();
+        self.log.shrink_to(KEPT_LOG_ENTRIES);
+    }
+
     /// Saves the effects that clearing the store discarded.
     pub(super) fn note_clear(&mut self, removed: Removed) {
         if let Some(mark) = self.open.last_mut() {
@@ -118,7 +127,9 @@ impl Overlay<'_> {
     pub(crate) fn keep(&mut self) {
         self.gathered.keep();
         let Savepoints { open, log, .. } = &mut self.savepoints;
-        let Some((inner, outer)) = open.pop().zip(open.last_mut()) else { return log.clear() };
+        let Some((inner, outer)) = open.pop().zip(open.last_mut()) else {
+            return self.savepoints.clear_log();
+        };
         log.extract_if(inner.log.., |(family, key, before)| {
             !outer.needs(*family, key.bytes(), before.as_ref())
         })
@@ -145,6 +156,9 @@ impl Overlay<'_> {
                 None => pending.remove(&key),
             };
         }
+        if self.savepoints.open.is_empty() {
+            self.savepoints.clear_log();
+        }
         self.ranges.truncate(mark.ranges);
         self.holes.truncate(mark.holes);
         self.touched.truncate(mark.touched);
@@ -157,5 +171,31 @@ impl Overlay<'_> {
         (self.state.databases, self.state.live_bytes) = (mark.databases, mark.live_bytes);
         (self.offered, self.cleared, self.loading) = (mark.offered, mark.cleared, mark.loading);
         self.bytes = mark.bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::*;
+    use crate::embedded::keyspace::txn::Txn;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn a_large_undo_log_is_freed_with_its_savepoint() {
+        let (_dir, store) = new_store();
+        for (count, is_kept) in around(KEPT_LOG_ENTRIES).into_iter().flat_map(|n| [(n, true), (n, false)]) {
+            let mut txn = Txn::begin(&store, None);
+            txn.mark();
+            (0..count).for_each(|key| txn.string_put(&key.to_be_bytes(), b"v", None).unwrap());
+            assert_eq!(txn.source.savepoints.log.len(), count);
+            if is_kept {
+                txn.keep()
+            } else {
+                txn.undo()
+            }
+            assert_eq!(txn.source.savepoints.log.capacity(), KEPT_LOG_ENTRIES);
+        }
     }
 }
