@@ -177,12 +177,8 @@ async fn a_token_is_the_position_that_a_connection_has_written_or_read() {
     let server = TestServer::start().await;
     let (mut writer, mut reader) = (server.client().await, server.client().await);
     writer.ask("RAFT.TOKEN\r\n", ":0\r\n").await;
-    writer
-        .ask(
-            "SET a 1\r\nSET b 2\r\nRAFT.TOKEN\r\nSET c 3\r\nRAFT.TOKEN\r\n",
-            "+OK\r\n+OK\r\n:1\r\n+OK\r\n:2\r\n",
-        )
-        .await;
+    writer.ask("SET a 1\r\nRAFT.TOKEN\r\nSET b 2\r\nRAFT.TOKEN\r\n", "+OK\r\n:1\r\n+OK\r\n:1\r\n").await;
+    writer.ask("SET c 3\r\nRAFT.TOKEN\r\n", "+OK\r\n:2\r\n").await;
     // A read advances the token to the applied index.
     reader.ask("RAFT.TOKEN\r\nRAFT.READ eventual GET a\r\nRAFT.TOKEN\r\n", ":0\r\n$1\r\n1\r\n:2\r\n").await;
     reader.ask("RESET\r\nRAFT.TOKEN\r\n", "+RESET\r\n:0\r\n").await;

@@ -84,7 +84,8 @@ async fn only_a_command_that_needs_earlier_answers_ends_a_proposal() {
         ("RPUSH q e\r\nBLMOVE q r LEFT LEFT 0", ":1\r\n$1\r\ne\r\n", 1),
         ("BLPOP q 0.001\r\nSELECT 1\r\nINCR n\r\nSELECT 0", "*-1\r\n+OK\r\n:1\r\n+OK\r\n", 2),
         ("WATCH a\r\nMULTI\r\nDEL b\r\nEXEC", "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:0\r\n", 2),
-        ("MULTI\r\nSELECT 0\r\nDEL b\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n", 2),
+        ("MULTI\r\nSELECT 0\r\nDEL b\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n", 1),
+        ("MULTI\r\nSELECT 1\r\nEXEC\r\nDEL a\r\nSELECT 0", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n:0\r\n+OK\r\n", 2),
         ("RAFT.REVISION none", "*1\r\n:0\r\n", 2),
     ] {
         let asked = format!("SET a 1\r\n{middle}\r\nGET a\r\nSET a 2\r\n");
