@@ -27,11 +27,21 @@ pub(in crate::node) struct LoadingMachine<M> {
     replies: VecDeque<Replies>,
     /// The most entries of the next run.
     pub(super) run_limit: usize,
+    /// Whether entries were waiting when the last run ended, so that this task does not pause before the next.
+    is_behind: bool,
 }
 
 impl<M> LoadingMachine<M> {
     pub(super) fn new(machine: M, log: LogReader, queued: Arc<Queued>) -> Self {
-        Self { machine, log, queued, gap: None, replies: VecDeque::new(), run_limit: run_limit::GROWTH }
+        Self {
+            machine,
+            log,
+            queued,
+            gap: None,
+            replies: VecDeque::new(),
+            run_limit: run_limit::GROWTH,
+            is_behind: false,
+        }
     }
 }
 
@@ -49,9 +59,15 @@ impl<M: RaftStateMachine<TypeConfig>> LoadingMachine<M> {
                     run.extend(self.log.limited_get_log_entries(end, end + waiting.min(room)).await?);
                 }
             }
+            if self.is_behind {
+                // The last run has woken openraft's core, which tokio reserves for this worker. The next run may block that.
+                tokio::task::yield_now().await;
+            }
             let (count, began) = (run.len(), Instant::now());
+            let last = run.last().map_or(0, |last| last.log_id.index);
             self.replies.extend(self.machine.apply(run).await?);
             self.run_limit = run_limit::after(count, began.elapsed());
+            self.is_behind = self.queued.count_after(last) > 0;
         }
         Ok(())
     }

@@ -142,6 +142,17 @@ async fn each_entry_gets_its_own_reply_wherever_commits_reads_and_placeholders_e
 }
 
 #[tokio::test]
+async fn a_task_that_one_run_has_woken_does_not_wait_for_the_next() {
+    let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
+    let (first, second) = (queue.commit(0..2).await, queue.commit(2..3).await);
+    queue.apply(first).await;
+    let adapter = Arc::clone(&queue.adapter);
+    let woken = tokio::spawn(async move { adapter.applied().position.index });
+    queue.apply(second).await;
+    assert_eq!(woken.await.unwrap(), 1);
+}
+
+#[tokio::test]
 async fn entries_behind_a_snapshot_are_not_applied_ahead() {
     let mut queue = Queue::reading(MAX_QUEUED_BYTES, 1 << 20, 1 << 20).await;
     queue.machine.run_limit = ENTRIES as usize;
