@@ -13,6 +13,9 @@ use crate::broken::promise;
 use crate::http;
 use crate::raw::Client;
 
+/// How long a backlog may stay the same. It shrinks only when a whole flush has reached Kiwi.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+
 impl Cluster {
     /// A connection to a node, retried until it answers.
     pub fn connect(&self, index: usize) -> redis::Connection {
@@ -154,7 +157,7 @@ impl Cluster {
                 let is_there = storage.ok && storage.detail.contains("; 0 changes");
                 is_there || !self.nodes[index].engine.is_kiwi()
             };
-            let (mut deadline, mut fewest) = (Instant::now() + WAIT_TIMEOUT, (u64::MAX, u64::MAX));
+            let (mut deadline, mut fewest) = (Instant::now() + STALL_TIMEOUT, (u64::MAX, u64::MAX));
             loop {
                 let status = self.status(index);
                 // A large backlog may take as long as it keeps shrinking.
@@ -164,7 +167,7 @@ impl Cluster {
                         if is_kiwi { self.backend(index, "pending_changes").parse().unwrap() } else { 0 };
                     let backlog = (applied.saturating_sub(status.applied), changes);
                     if backlog != (0, 0) && backlog < fewest {
-                        (deadline, fewest) = (Instant::now() + WAIT_TIMEOUT, backlog);
+                        (deadline, fewest) = (Instant::now() + STALL_TIMEOUT, backlog);
                     }
                 }
                 if status

@@ -121,13 +121,15 @@ fn writers_are_slowed_before_the_log_of_a_transfer_fills_the_disk() {
     cluster.launch_all();
     let (leader, away) = start_slow_transfer(&mut cluster);
     let mut connection = cluster.connect(leader);
-    wait_for("the throttle", || {
+    // These rounds would fill the disk.
+    let is_throttled = (0..320 / 2).any(|_| {
         fill(&mut connection, 0..2 * KEYS_PER_MIB, VALUE_BYTES);
         let _: u64 = ask(&mut connection, "RAFT.SNAPSHOT CREATE").unwrap();
         // The leader compares its log with the free space once per second.
         std::thread::sleep(Duration::from_millis(100));
         alarm(&cluster, leader, "writes-throttled").is_some()
     });
+    assert!(is_throttled);
     cluster.link(away).delay(Duration::ZERO);
     cluster.assert_equal_digests();
     assert_eq!(snapshots_received(&cluster, away), 1);
