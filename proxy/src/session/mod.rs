@@ -40,6 +40,8 @@ pub(crate) struct Session {
     pub(crate) skip_next: bool,
     /// While an earlier command of the pipeline is answered: whether its reply is sent.
     pub(crate) answers_earlier: Option<bool>,
+    /// The numbers of keys at the place of the next `INFO` in its pipeline, if the log has read them.
+    pub(crate) key_counts: Option<Box<[[i64; 3]]>>,
     /// The client has asked for the cluster topology or sent `READONLY`, so it can follow redirects.
     pub(crate) cluster_aware: bool,
     /// Whether the client connected to `listen.sentinel`.
@@ -101,6 +103,7 @@ impl Session {
             skip: false,
             skip_next: false,
             answers_earlier: None,
+            key_counts: None,
             cluster_aware: false,
             is_sentinel: false,
             is_in_process: false,

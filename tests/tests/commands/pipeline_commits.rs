@@ -58,6 +58,7 @@ const ROUNDS: &[(&str, &str)] = &[
     ("INCR p;PUBLISH c m;", ":8 :0"),
     ("INCR u;PUBSUB NUMSUB c;", ":8 [\"c\", :0]"),
     ("INCR c;CLUSTER KEYSLOT c;COMMAND GETKEYS GET c;ACL WHOAMI;", ":8 :7365 [\"c\"] \"default\""),
+    ("INCR v;ACL USERS;", ":8 [\"default\"]"),
     ("GET r;INCR r;", "\"7\" :8"),
     ("PUBLISH c m;INCR s;PING;GET;", ":0 :8 +PONG -ERR wrong number of arguments for 'get' command"),
 ];
@@ -110,6 +111,28 @@ fn a_pop_that_blocks_is_answered_in_its_own_reply_mode() {
         let replies = Vec::from_iter((0..if before == "ON" { 5 } else { 4 }).map(|_| client.receive()));
         assert_eq!(shown(&replies), expected);
     }
+}
+
+#[test]
+fn info_counts_the_keys_at_its_place_in_the_entry() {
+    engine::on_each(|engine| {
+        let cluster = Cluster::start(&[engine; 3]);
+        for index in both(&cluster) {
+            let mut client = cluster.client(index);
+            assert_eq!(client.ask("FLUSHALL"), "+OK");
+            let text = "INFO keyspace;SET a 1 EX 9000;INFO;DEL a first;INFO keyspace;INFO cpu;";
+            let (replies, is_one) = in_one_entry(&mut client, text);
+            let counts = |reply: &Frame| {
+                let text = String::from_utf8_lossy(reply.bytes().unwrap());
+                text.split_once("# Keyspace").unwrap().1.trim().to_owned()
+            };
+            let expected = ["db0:keys=1,expires=0,avg_ttl=0", "db0:keys=2,expires=1,avg_ttl=0", ""];
+            assert_eq!([0, 2, 4].map(|at| counts(&replies[at])), expected);
+            assert!(is_one);
+            assert_eq!(counts(&client.call(&[b"INFO", b"keyspace"])), expected[0]);
+        }
+        cluster.assert_equal_digests();
+    });
 }
 
 #[test]

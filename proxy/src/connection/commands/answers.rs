@@ -13,6 +13,7 @@ use crate::connection::Connection;
 use crate::connection::closed::{Closed, Interrupt};
 use crate::connection::proposal::Proposal;
 use crate::connection::write::Retry;
+use crate::local_commands::info::key_counts;
 use crate::resp::Requests;
 
 /// The steps that are not answered yet.
@@ -105,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     commands += exec.count_queued(&mut self.counts);
                     exec.call
                 }
-                Task::Handover(_) | Task::Local(_) | Task::Reply(_) => continue,
+                Task::Handover(_) | Task::KeyCounts | Task::Local(_) | Task::Reply(_) => continue,
             };
             self.counts.add(call.found);
             (first, commands) = (first.or(Some(call.request)), commands + 1);
@@ -147,6 +148,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 if is_null(&reply) {
                     Box::pin(self.await_handover(keys)).await;
                 }
+                return Ok(());
+            }
+            Task::KeyCounts => {
+                self.socket.reservation = None;
+                self.caller.session.key_counts = key_counts(reply);
                 return Ok(());
             }
             Task::Read(call) if is_declined(&reply) => {
@@ -204,9 +210,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let args: Vec<&[u8]> = requests.args(call.request).collect();
                 // No pushes are delivered here: an invalidation must not overtake a value that is already read.
                 let reply = Box::pin(self.ask_front(call.found, &args)).await;
+                self.caller.session.key_counts = None;
                 self.put_owned(reply.unwrap_or(Reply::Null)).await
             }
             Task::Reply(reply) => self.put_owned(reply).await,
+            // No write follows, so `INFO` counts the keys itself.
+            Task::KeyCounts => Ok(()),
             // These are always in the log.
             Task::Write(_) | Task::Blocking(..) => Ok(()),
         }

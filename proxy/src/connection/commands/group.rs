@@ -20,6 +20,7 @@ use crate::connection::Connection;
 use crate::connection::closed::{Closed, Interrupt};
 use crate::connection::proposal::{MAX_DEFERRABLE_BYTES, Proposal};
 use crate::local_commands::in_log::LogContext;
+use crate::local_commands::info::KEY_COUNTS;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
 use crate::session::Session;
@@ -69,6 +70,8 @@ pub(super) enum Task {
     Exec(Box<Exec>),
     /// Lets the clients that are blocked on these keys go first. It has no reply.
     Handover(Vec<KeyHash>),
+    /// Reads the numbers of keys for the `INFO` that follows. It has no reply.
+    KeyCounts,
     /// One of the proxy's own commands that neither uses data nor affects other commands.
     Local(Call),
     Reply(Reply),
@@ -263,7 +266,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match task {
             Task::Read(call) => !call.spec.flags.has(Flags::VIEW_ONLY) && may_read(call.consistency),
             Task::Exec(exec) => !exec.needs_view() && may_read(self.caller.session.consistency),
-            Task::Publish(_) => is_writable(),
+            Task::Publish(_) | Task::KeyCounts => is_writable(),
             _ => true,
         }
     }
@@ -284,6 +287,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.publisher.note_logged_message();
             }
             Task::Handover(keys) => proposal.commands().push(&[HANDOVER.as_bytes(), &encode_hashes(keys)]),
+            Task::KeyCounts => proposal.commands().push(&[KEY_COUNTS]),
             Task::Exec(exec) => {
                 let commands = exec.encode(&self.caller)?;
                 return Ok(exec.join(proposal, commands));

@@ -20,6 +20,8 @@ use crate::session::Watched;
 pub(super) enum Effect {
     /// It neither uses data nor affects other commands, so it runs when its reply is due.
     None,
+    /// Like `None`, but it reports the numbers of keys, which the log reads for it if a write follows.
+    CountsKeys,
     /// It only changes how later commands are admitted, so it runs at once.
     Admission,
     /// It observes or changes the server or the protocol, so the earlier commands must be answered first.
@@ -36,11 +38,15 @@ impl Effect {
         match (found.parent.map(|parent| parent.name), found.spec.name) {
             (None, "wait") if is_implied(1) => Self::None,
             (None, "waitaof") if is_implied(2) => Self::None,
-            (None, "ping" | "echo" | "time" | "command" | "role" | "raft.token")
+            (None, "info") => Self::CountsKeys,
+            (None, "ping" | "echo" | "time" | "command" | "role" | "lastsave" | "lolwut")
+            | (None, "raft.token" | "raft.status" | "raft.backend" | "raft.help")
+            | (Some(_), "help")
             | (Some("client"), "id" | "getname" | "setname" | "setinfo")
-            | (Some("cluster"), "keyslot" | "myid" | "nodes" | "shards" | "slots")
+            | (Some("cluster"), "info" | "keyslot" | "myid" | "nodes" | "shards" | "slots")
             | (Some("config"), "get")
-            | (Some("acl"), "whoami")
+            | (Some("acl"), "cat" | "genpass" | "getuser" | "list" | "users" | "whoami")
+            | (Some("module"), "list")
             | (Some("command" | "pubsub"), _) => Self::None,
             (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching" | "reply") => {
                 Self::Admission
@@ -70,7 +76,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     group.push(&self.caller.session, Task::Reply(reply), 0);
                 }
             }
-            Effect::None => {
+            effect @ (Effect::None | Effect::CountsKeys) => {
+                if effect == Effect::CountsKeys {
+                    group.push(&self.caller.session, Task::KeyCounts, 0);
+                }
                 self.counts.set_last(Some(call.found));
                 group.push(&self.caller.session, Task::Local(call), 0);
             }

@@ -32,6 +32,9 @@ use crate::shared::Shared;
 
 pub(super) use memory::{Memory, human, percent};
 
+/// The command that reads the numbers of keys.
+pub(crate) const KEY_COUNTS: &[u8] = b"raft.keyspace";
+
 /// The sections in output order, and whether each is shown by default.
 const SECTIONS: [(&str, bool); 17] = [
     ("server", true),
@@ -105,6 +108,7 @@ async fn write_section(context: &Context<'_>, section: &str, text: &mut String) 
             text,
             &[("sentinel_masters", &1), ("sentinel_tilt", &0), ("master0", &sentinel::summary(context))],
         ),
+        "keyspace" if let Some(counts) = &context.session.key_counts => keyspace(counts, text),
         _ => write_node_section(shared, section, text).await,
     }
 }
@@ -141,7 +145,7 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         "raft" => raft::write(shared, text).await,
         "storage" => storage(shared, text),
         "backup" => backup(shared, text),
-        "keyspace" => keyspace(shared, text).await,
+        "keyspace" => keyspace(&all_databases(&shared.handle).await, text),
         // There are no modules.
         _ => {}
     }
@@ -216,8 +220,13 @@ async fn scripts(shared: &Shared) -> i64 {
 
 /// Like `databases`, but includes internal ones. There is no read barrier, so that `INFO` works without a leader.
 async fn all_databases(handle: &::raft::Handle) -> Vec<[i64; 3]> {
-    let read = handle.adapter().read(0, vec![Bytes::from_static(b"raft.keyspace")], 0).await;
-    let Reply::Array(databases) = read.reply else { return Vec::new() };
+    let read = handle.adapter().read(0, vec![Bytes::from_static(KEY_COUNTS)], 0).await;
+    key_counts(read.reply).unwrap_or_default().into()
+}
+
+/// Parses the reply to [`KEY_COUNTS`]. Returns `None` for an error.
+pub(crate) fn key_counts(reply: Reply) -> Option<Box<[[i64; 3]]>> {
+    let Reply::Array(databases) = reply else { return None };
     let counts = |database: Reply| match database {
         Reply::Array(counts) => match counts[..] {
             [Reply::Integer(number), Reply::Integer(keys), Reply::Integer(deadlines)] => {
@@ -227,11 +236,11 @@ async fn all_databases(handle: &::raft::Handle) -> Vec<[i64; 3]> {
         },
         _ => None,
     };
-    databases.into_iter().filter_map(counts).collect()
+    databases.into_iter().map(counts).collect()
 }
 
-async fn keyspace(shared: &Shared, text: &mut String) {
-    for [number, keys, deadlines] in databases(shared).await {
+fn keyspace(counts: &[[i64; 3]], text: &mut String) {
+    for [number, keys, deadlines] in counts.iter().filter(|[number, ..]| *number < i64::from(MAX_DATABASES)) {
         let _ = write!(text, "db{number}:keys={keys},expires={deadlines},avg_ttl=0\r\n");
     }
 }
