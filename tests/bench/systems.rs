@@ -239,11 +239,11 @@ impl Systems {
         })
     }
 
-    /// Starts three nodes of another binary, and then three of this one.
-    pub(crate) fn beside_baseline(program: &Path, settings: &[(&str, &str)]) -> Self {
+    /// Starts three nodes of each binary, in this order.
+    pub(crate) fn of_programs(programs: [&Path; 2], settings: &[(&str, &str)]) -> Self {
         let mut systems = Self::default();
         (systems.clusters, systems.systems) =
-            [nodes_of(program, 3, settings), nodes(3, settings)].into_iter().unzip();
+            programs.map(|program| nodes_of(program, 3, settings)).into_iter().unzip();
         systems
     }
 

@@ -1,5 +1,6 @@
 //! Small differences in cost, measured on two clusters at the same time, so that noise affects both alike.
 
+use std::iter::zip;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,6 +14,12 @@ use crate::systems::Systems;
 /// A node takes up the option at its next comparison.
 const COMPARISON_INTERVAL: Duration = Duration::from_millis(1100);
 
+/// Two samples that ran at the same time, with and without the change.
+struct Pair {
+    with: Sample,
+    without: Sample,
+}
+
 /// The cost of `raft.compare_effects`: the clusters take turns to have it on.
 pub(super) fn effects(plan: &Plan, table: &mut Table) {
     table.start(
@@ -21,7 +28,8 @@ pub(super) fn effects(plan: &Plan, table: &mut Table) {
     );
     let is_measured = |row: &&Row| ["SET of 100 bytes", "HSET of three fields"].contains(&row.name);
     for row in ROWS.iter().filter(is_measured).filter(|row| plan.includes(row.name)) {
-        let systems = Systems::beside_baseline(&tests::cluster::binary(), &plan.settings());
+        let binary = tests::cluster::binary();
+        let systems = Systems::of_programs([&binary, &binary], &plan.settings());
         let select = |round: usize| {
             for cluster in 0..2 {
                 systems.configure(cluster, "raft.compare_effects", &(cluster == round % 2).to_string());
@@ -29,7 +37,7 @@ pub(super) fn effects(plan: &Plan, table: &mut Table) {
             std::thread::sleep(COMPARISON_INTERVAL);
             round % 2
         };
-        table.row(row.name, Bound::AtMost(3.0), compare(plan, row, &systems, select));
+        table.row(row.name, Bound::AtMost(3.0), take_pairs(plan, row, &systems, select).map(summarize));
     }
 }
 
@@ -39,22 +47,28 @@ pub(super) fn baseline(plan: &Plan, program: &Path, table: &mut Table) {
         "Baseline: three nodes of each binary",
         &["CPU µs", "baseline", "rate, % lost", "CPU, % more"],
     );
+    let binary = tests::cluster::binary();
     for row in ROWS.iter().copied().chain(applications::rows()).filter(|row| plan.includes(row.name)) {
-        let systems = Systems::beside_baseline(program, &plan.settings());
-        table.row(row.name, Bound::AtMost(3.0), compare(plan, &row, &systems, |_| 1));
+        // The cluster that starts first takes less CPU time, so each binary has both places.
+        let at = |place: usize| {
+            let mut programs = [program; 2];
+            programs[place] = &binary;
+            take_pairs(plan, &row, &Systems::of_programs(programs, &plan.settings()), |_| place)
+        };
+        let pairs = at(0).and_then(|early| Ok(zip(early, at(1)?).flat_map(<[Pair; 2]>::from).collect()));
+        table.row(row.name, Bound::AtMost(3.0), pairs.map(summarize));
     }
 }
 
 /// `select` returns which of the two systems has the change in a round.
-fn compare(
+fn take_pairs(
     plan: &Plan,
     row: &Row,
     systems: &Systems,
     select: impl Fn(usize) -> usize,
-) -> Result<Measured, String> {
+) -> Result<Vec<Pair>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-
-    let (with, without) = &mut (Vec::new(), Vec::new());
+    let mut pairs = Vec::new();
     for round in 0..plan.rounds(120, 6) {
         if row.needs_setup(round) {
             systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
@@ -66,18 +80,21 @@ fn compare(
         // The sample that starts first runs under other conditions, so the two take turns.
         let first = (changed + round) % 2;
         let (early, late) = runtime.block_on(async { tokio::try_join!(run(first), run(1 - first)) })?;
-        let samples = if first == changed { (early, late) } else { (late, early) };
-        with.push(samples.0);
-        without.push(samples.1);
+        let (with, without) = if first == changed { (early, late) } else { (late, early) };
+        pairs.push(Pair { with, without });
     }
-    // The mean over two rounds cancels a difference between the clusters themselves, if they have swapped roles.
+    Ok(pairs)
+}
+
+/// The clusters must swap roles from each pair to the next: the mean of two then cancels a difference between them.
+fn summarize(pairs: Vec<Pair>) -> Measured {
     let percent = |of: fn(&Sample) -> f64| {
-        let ratios: Vec<f64> =
-            with.iter().zip(&*without).map(|(with, without)| of(with) / of(without)).collect();
+        let ratios = Vec::from_iter(pairs.iter().map(|pair| of(&pair.with) / of(&pair.without)));
         let mean = |ratios: &[f64]| ratios.iter().product::<f64>().powf(1.0 / ratios.len() as f64);
         (median(ratios.chunks(2).map(mean).collect()) - 1.0) * 100.0
     };
-    let cpu = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.cpu).collect()));
-    let details = vec![cpu(with), cpu(without), figure(-percent(|sample| sample.per_second))];
-    Ok(Measured { details, value: percent(|sample| sample.cpu) })
+    let cpu = |of: fn(&Pair) -> f64| figure(median(pairs.iter().map(of).collect()));
+    let rate_lost = figure(-percent(|sample| sample.per_second));
+    let details = vec![cpu(|pair| pair.with.cpu), cpu(|pair| pair.without.cpu), rate_lost];
+    Measured { details, value: percent(|sample| sample.cpu) }
 }
