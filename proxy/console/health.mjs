@@ -5,7 +5,7 @@ import { capital, nodes, plural } from './format.mjs';
 /** @type {Record<string, string>} The headlines of the conditions that rule out membership changes. */
 const UNAVAILABLE = { 'no-cluster': 'No cluster', removed: 'Removed', 'no-quorum': 'No quorum', 'no-leader': 'No leader' };
 /** @type {Record<string, string>} The headlines of the other conditions that restrict clients. */
-const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading', 'not-replicated': 'Not replicated' };
+const RESTRICTED = { 'out-of-memory': 'Out of memory', 'disks-full': 'Disks full', 'read-only': 'Read-only', loading: 'Loading', 'not-replicated': 'Not replicated', unclaimed: 'Unclaimed', 'shard-down': 'Shard down' };
 
 /** @type {Record<string, string[]>} The conditions that say the same as a member's alarm or state. */
 const ECHOES = { 'no leader': ['no-leader', 'no-quorum'], 'disk-full': ['disks-full'], 'replicaof-stopped': ['source-down'] };

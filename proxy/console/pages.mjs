@@ -12,6 +12,7 @@ import { dataOf, linksCard, membersCard } from './members.mjs';
 import { panel } from './panel.mjs';
 import { commandPrompt } from './prompt.mjs';
 import { slowLogCard } from './slow-log.mjs';
+import { shardsCard } from './shards.mjs';
 import { backupCard, hasKiwi, kiwiCard, storageCard } from './storage.mjs';
 import { recentEventsCard, timelineCard } from './timeline.mjs';
 import { choice, empty, facts, status } from './widgets.mjs';
@@ -37,6 +38,7 @@ export const PAGES = {
     hasCharts: true,
     render: ofCluster((model, cluster) => [
       summary(model, cluster),
+      cluster.shards.length > 0 && shardsCard(cluster),
       membersCard(model, cluster),
       grid(chartCard(cluster, 'throughput'), chartCard(cluster, 'writes'), linksCard(cluster), recentEventsCard(model, cluster)),
     ]),

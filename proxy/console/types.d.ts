@@ -68,6 +68,19 @@ interface Health {
   links: { from: number; to: number; state: string; round_trip_us: number | null; fault: string | null }[];
 }
 
+interface Shard {
+  id: string;
+  cluster_id: string;
+  slots: string;
+  slot_count: number;
+  nodes: string[];
+  differences: string[];
+  answers: {
+    silent: number[];
+    leader: { is_claimed: boolean; keys: number; bytes: number; current_move: { source: string; stage: string } | null } | null;
+  } | null;
+}
+
 interface Cluster {
   time_ms: number;
   node: NodeStatus;
@@ -79,6 +92,8 @@ interface Cluster {
    */
   contents: Record<number, { keys: number; bytes: number | null; equal_ms: number | null; compared: number[] }>;
   conditions: { name: string; severity: string; node: number | null; message: string; remedy: string }[];
+  /** Empty unless sharding is enabled. */
+  shards: Shard[];
   /** `cluster.size`; 0 if the members have fixed ids. */
   size: number;
   rejoin: boolean;

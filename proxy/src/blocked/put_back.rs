@@ -1,14 +1,23 @@
 //! An element that was popped for a client and not delivered goes back to its key.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use adapter::command::blocking::Wait;
+use adapter::command::resolve;
+use adapter::command::shard::slot_of;
+use adapter::shard::is_refusal;
 use adapter::{CommandBuffer, Reply};
+use bytes::Bytes;
+use raft::Handle;
+use raft::network::proxies::Unanswered;
 use raft::{Committed, ProposeError};
 use tokio::sync::oneshot;
 
 use super::Blocked;
+use crate::cluster::respondent::{self, Topic};
+use crate::sharding;
 
 /// The wait before a rejected put-back is proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -53,33 +62,82 @@ impl Blocked {
 
     /// Returns the elements in these replies to their keys, as soon as the cluster accepts writes.
     pub(super) fn put_back<'a>(&self, taken: impl IntoIterator<Item = (u8, &'a Wait, &'a Reply)>) {
-        let mut commands = CommandBuffer::default();
-        for (database, wait, reply) in taken {
-            if let Some(call) = wait.put_back(reply) {
-                commands.push_in(Some(database), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
-            }
-        }
-        if commands.is_empty() {
-            return;
-        }
-        let handle = self.handle.clone();
-        self.in_flight.spawn(async move {
-            let failure = loop {
-                match handle.propose(commands.clone()).await {
-                    Ok(done) => {
-                        break done
-                            .replies
-                            .into_iter()
-                            .find(Reply::is_error)
-                            .map(|error| format!("{error:?}"));
-                    }
-                    Err(ProposeError::NoLeader | ProposeError::Busy) => tokio::time::sleep(RETRY_PAUSE).await,
-                    Err(error) => break Some(error.to_string()),
-                }
-            };
-            if let Some(error) = failure {
-                tracing::warn!(error, "an element that its client did not receive could not be put back");
-            }
-        });
+        let calls =
+            taken.into_iter().filter_map(|(database, wait, reply)| Some((database, wait.put_back(reply)?)));
+        self.restore(calls.collect());
     }
+
+    /// Handles the calls that another shard has passed on.
+    pub(crate) fn take_moved(&self, question: &[u8]) -> Option<Bytes> {
+        self.restore(postcard::from_bytes(question).ok()?);
+        Some(Bytes::new())
+    }
+
+    fn restore(&self, calls: Vec<Call>) {
+        if !calls.is_empty() {
+            let handle = self.handle.clone();
+            self.in_flight.spawn(async move {
+                if let Err(error) = run_all(&handle, calls).await {
+                    tracing::warn!(error, "an element that its client did not receive could not be put back");
+                }
+            });
+        }
+    }
+}
+
+/// A database, and the command that puts an element back.
+type Call = (u8, Vec<Bytes>);
+
+fn borrowed(call: &[Bytes]) -> Vec<&[u8]> {
+    call.iter().map(|arg| &arg[..]).collect()
+}
+
+/// Runs each call once, on whichever shard has its key. Returns the last error.
+async fn run_all(handle: &Handle, mut calls: Vec<Call>) -> Result<(), String> {
+    let mut outcome = Ok(());
+    loop {
+        let mut commands = CommandBuffer::default();
+        calls.iter().for_each(|(database, call)| commands.push_in(Some(*database), &borrowed(call)));
+        match handle.propose(commands).await {
+            Ok(done) => {
+                let mut refused = Vec::new();
+                for (call, reply) in calls.into_iter().zip(done.replies) {
+                    match reply {
+                        Reply::Error(text) if is_refusal(&text) => refused.push(call),
+                        Reply::Error(text) => outcome = Err(text.into_owned()),
+                        _ => {}
+                    }
+                }
+                calls = pass_on(handle, refused, &mut outcome).await;
+            }
+            Err(ProposeError::NoLeader | ProposeError::Busy) => {}
+            Err(error) => return Err(error.to_string()),
+        }
+        if calls.is_empty() {
+            return outcome;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Sends the calls for the keys of other shards there. Returns those that have to be tried again.
+async fn pass_on(handle: &Handle, calls: Vec<Call>, outcome: &mut Result<(), String>) -> Vec<Call> {
+    let Some(record) = handle.adapter().ownership() else { return calls };
+    let mut by_owner = BTreeMap::<_, Vec<Call>>::new();
+    for call in calls {
+        let args = borrowed(&call.1);
+        let slot = resolve(&args).and_then(|spec| slot_of(spec, &args)).ok().flatten();
+        by_owner.entry(slot.map_or(record.id, |slot| record.map.owner(slot))).or_default().push(call);
+    }
+    let mut left = by_owner.remove(&record.id).unwrap_or_default();
+    for (owner, calls) in by_owner {
+        // Writing plain data to a vector cannot fail.
+        let question = respondent::question(Topic::PutBack, &postcard::to_vec(&calls).unwrap_or_default());
+        match sharding::ask_once(handle, owner, question).await {
+            Ok(_) => {}
+            Err(Unanswered::NotSent) => left.extend(calls),
+            Err(error) => *outcome = Err(error.to_string()),
+        }
+    }
+    left
 }

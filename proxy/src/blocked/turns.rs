@@ -6,6 +6,7 @@ use adapter::batch::Scope;
 use adapter::command::{Deferral, acl};
 use adapter::keyspace::Kind;
 use adapter::read_memory::Reservation;
+use adapter::shard::is_refusal;
 use adapter::{CommandBuffer, DatabaseKey, Reply};
 use raft::ProposeError;
 
@@ -94,7 +95,8 @@ impl Blocked {
         [kind, reply]: [Option<Reply>; 2],
         reservation: Option<Reservation>,
     ) -> Turn {
-        if Deferral::of(reply.as_slice()).is_some() {
+        let is_refused = matches!(&reply, Some(Reply::Error(text)) if is_refusal(text));
+        if is_refused || Deferral::of(reply.as_slice()).is_some() {
             waiter.miss();
             return Turn::Busy;
         }

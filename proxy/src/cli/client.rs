@@ -82,6 +82,14 @@ impl Client {
         }
     }
 
+    /// Like [`Self::call`], with another timeout.
+    pub(super) fn call_within(&mut self, args: &[&str], timeout: Duration) -> Result<Value, Failure> {
+        let usual = std::mem::replace(&mut self.0.get_mut().timeout, timeout);
+        let reply = self.call(args);
+        self.0.get_mut().timeout = usual;
+        reply
+    }
+
     /// Sends one command whose reply is a string.
     pub(super) fn text(&mut self, args: &[&str]) -> Result<String, Failure> {
         match self.call(args)? {

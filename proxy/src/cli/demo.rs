@@ -7,6 +7,7 @@ mod console;
 mod directory;
 mod process;
 pub(super) mod servers;
+mod shards;
 
 use std::fs;
 use std::io::Write;
@@ -46,6 +47,8 @@ struct DemoNode {
 struct Demo {
     dir: PathBuf,
     nodes: Vec<DemoNode>,
+    /// How many of them form one cluster. Several clusters are shards.
+    group: usize,
     /// Each node's storage server, if the backend has one. They are stopped after the nodes.
     servers: Vec<Server>,
     /// The HTTP port of each node.
@@ -62,15 +65,23 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let given = |name: &str| args.value_source(name) == Some(ValueSource::CommandLine);
     let nodes = args.get_one::<u16>("nodes").copied().filter(|_| given("nodes"));
     let backend = args.get_one::<String>("backend").map(String::as_str).filter(|_| given("backend"));
-    let (count, backend) = home.shape(nodes, backend)?;
+    let shards = args.get_one::<u16>("shards").copied().filter(|_| given("shards"));
+    let (group, shards, backend) = home.shape(nodes, shards, backend)?;
+    let count = group * shards;
     let port = *args.get_one::<u16>("port").unwrap_or(&6400);
     let program = Executable::of(&backend, args)?;
     let stop = stop::flag()?;
     let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
     let certificates = args.get_flag("tls").then(|| make_certificates(home.path(), count)).transpose()?;
-    write_configs(home.path(), &consoles, port, &backend, certificates.as_deref())?;
-    let mut demo =
-        Demo { dir: home.path().to_owned(), nodes: Vec::new(), servers: Vec::new(), consoles, certificates };
+    write_configs(home.path(), &consoles, group, port, &backend, certificates.as_deref())?;
+    let mut demo = Demo {
+        dir: home.path().to_owned(),
+        nodes: Vec::new(),
+        group: group.into(),
+        servers: Vec::new(),
+        consoles,
+        certificates,
+    };
     let outcome = demo.start(count, port, program.as_ref(), &stop).and_then(|()| demo.show(&stop));
     stop_all(&mut demo.nodes);
     outcome
@@ -98,8 +109,14 @@ impl Demo {
     }
 
     fn show(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
-        if !wait_for_leader(&mut self.nodes, &self.consoles, stop)? {
-            return Ok(());
+        for (nodes, consoles) in self.nodes.chunks_mut(self.group).zip(self.consoles.chunks(self.group)) {
+            if !wait_for_leader(nodes, consoles, stop)? {
+                return Ok(());
+            }
+        }
+        if self.nodes.len() > self.group {
+            let ports = Vec::from_iter(self.nodes.iter().step_by(self.group).map(|node| node.port));
+            shards::form(&self.dir, &ports, self.certificates.as_deref().map(authority_file))?;
         }
         self.print_start();
         let line = ProgressBar::new_spinner();
@@ -109,7 +126,9 @@ impl Demo {
         while !stop.load(Ordering::Relaxed) {
             note_ended(&mut self.nodes, &mut self.servers, &line)?;
             if !line.is_hidden() {
-                line.set_message(summary(&self.nodes, &self.consoles));
+                let summaries =
+                    Vec::from_iter(self.groups().map(|(nodes, consoles)| summary(nodes, consoles)));
+                line.set_message(summaries.join("\n  "));
             }
             line.tick();
             std::thread::sleep(Duration::from_millis(500));
@@ -120,11 +139,18 @@ impl Demo {
         Ok(())
     }
 
+    /// The nodes of each shard, with their HTTP ports.
+    fn groups(&self) -> impl Iterator<Item = (&[DemoNode], &[u16])> {
+        self.nodes.chunks(self.group).zip(self.consoles.chunks(self.group))
+    }
+
     fn print_start(&self) {
-        let leader = leader(&self.nodes, &reports(&self.consoles)).map(|(node, _)| node.id);
-        println!("A cluster of {} runs in {}:", self.nodes.len(), self.dir.display());
+        let leaders = self.groups().filter_map(|(nodes, consoles)| leader(nodes, &reports(consoles)));
+        let (leaders, shards) = (Vec::from_iter(leaders.map(|(node, _)| node.id)), self.groups().count());
+        let of_shards = if shards > 1 { format!("{shards} shards of ") } else { String::new() };
+        println!("A cluster of {of_shards}{} runs in {}:", self.group, self.dir.display());
         for (index, node) in self.nodes.iter().enumerate() {
-            let role = if leader == Some(node.id) { "leader" } else { "follower" };
+            let role = if leaders.contains(&node.id) { "leader" } else { "follower" };
             let server = self.servers.get(index);
             let server = server.map(|server| {
                 format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.process.pid())
@@ -147,9 +173,12 @@ impl Demo {
         let consoles: Vec<String> = self.consoles.iter().copied().map(console::url).collect();
         println!("Each node serves the console:\n  {}", consoles.join("\n  "));
         println!("Try:");
-        println!("  redis-cli{tls} -p {first} SET greeting hello");
-        println!("  redis-cli{tls} -p {last} GET greeting");
-        if let Some(server) = self.servers.last() {
+        let redirects = if shards > 1 { " -c" } else { "" };
+        println!("  redis-cli{tls}{redirects} -p {first} SET greeting hello");
+        println!("  redis-cli{tls}{redirects} -p {last} GET greeting");
+        if shards > 1 {
+            println!("  raft-proxy ctl shard status{tls} --addr 127.0.0.1:{first}");
+        } else if let Some(server) = self.servers.last() {
             println!(
                 "  redis-cli -p {} GET greeting    (what is on that {}; write through the nodes only)",
                 server.port, server.title
@@ -179,6 +208,7 @@ fn check_ports(count: u16, port: u16, with_servers: bool) -> Result<Vec<u16>, Fa
 fn write_configs(
     dir: &Path,
     consoles: &[u16],
+    group: u16,
     port: u16,
     backend: &str,
     certificates: Option<&Path>,
@@ -210,7 +240,7 @@ fn write_configs(
             node.join("data").display().to_string(),
             port + id - 1,
             port + RAFT_PORT_OFFSET + id - 1,
-            members.join(", "),
+            members[usize::from((id - 1) / group * group)..][..group.into()].join(", "),
             if adapter::servers().any(|(name, _)| name == backend) {
                 format!("address = \"127.0.0.1:{}\"\n", port + id - 1 + servers::PORT_OFFSET)
             } else {

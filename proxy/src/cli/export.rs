@@ -101,7 +101,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         })?;
     }
     let format = plan.needed_stream_format().min(newest);
-    if format > Redis70 {
+    if format > Redis70 || plan.has_hidden_keys() {
         plan = source.read("checking", |snapshot| plan.revise(snapshot, format, false))?;
     }
     let server = match (plan.summary().version_specific_streams, target, back_lengths) {
@@ -182,6 +182,9 @@ impl Source {
 }
 
 fn warn(summary: &Summary, drops: bool) {
+    if let Some(slots) = &summary.slots {
+        eprintln!("Warning: the file has only one shard, with the slots {slots:?}. Export the others too.");
+    }
     if drops && summary.field_ttls > 0 {
         eprintln!("Warning: {} hash fields were exported without their expiry times.", summary.field_ttls);
     }

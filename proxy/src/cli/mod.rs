@@ -36,6 +36,7 @@ mod status;
 mod stop;
 mod stream;
 mod supervisor;
+mod target_shards;
 mod terminal;
 
 use std::io::Write;
@@ -236,6 +237,15 @@ fn command() -> Command {
                     option("nodes", "N", "The number of nodes, 1 to 7; by default, the number in DIR")
                         .default_value("3")
                         .value_parser(value_parser!(u16).range(1..=7)),
+                )
+                .arg(
+                    option(
+                        "shards",
+                        "N",
+                        "The number of shards, each of --nodes, 1 to 8; by default, the number in DIR",
+                    )
+                    .default_value("1")
+                    .value_parser(value_parser!(u16).range(1..=8)),
                 )
                 .arg(
                     option(

@@ -1,4 +1,4 @@
-//! Handles requests from the proxies of other members. The first byte of a request is its topic:
+//! Handles requests from the proxies of other members and shards. The first byte of a request is its topic:
 //!
 //! | topic | about |
 //! |---|---|
@@ -14,6 +14,10 @@
 //! | 10 | a summary of the member's data |
 //! | 11 | why the member refuses Redis replicas |
 //! | 12 | how long to pause writes |
+//! | 13 | Pub/Sub from another shard |
+//! | 14 | the state of the shard |
+//! | 15 | the users, functions and settings of another shard |
+//! | 16 | an undelivered element whose key has moved here |
 //!
 //! An unknown topic or a malformed request gets an empty response.
 
@@ -37,6 +41,8 @@ use crate::blocked::Blocked;
 use crate::config::cluster_settings::ClusterSettings;
 use crate::eviction::Eviction;
 use crate::pubsub::{LogLink, PeerSequences, Subscriptions};
+use crate::sharding::common;
+use crate::sharding::report::Report;
 
 /// The subsystem that a request is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +72,14 @@ pub(crate) enum Topic {
     Replicas = 11,
     /// [`super::pause`]
     Pause = 12,
+    /// [`crate::pubsub`], from the node with the given number.
+    ShardPubSub = 13,
+    /// [`crate::sharding::report`]
+    Shard = 14,
+    /// [`crate::sharding::common`]
+    Common = 15,
+    /// [`crate::blocked`]
+    PutBack = 16,
 }
 
 /// The JSON answers of those members that give one within a second.
@@ -118,6 +132,7 @@ pub(crate) struct Responder {
     pub(crate) settings: Weak<ClusterSettings>,
     pub(crate) eviction: Weak<Eviction>,
     pub(crate) handle: Weak<Handle>,
+    pub(crate) config: conf::Live,
     pub(crate) adoption: Arc<Adoption>,
     pub(crate) replicas: Arc<crate::replicas::Replicas>,
     pub(crate) pause: Arc<crate::clients::pause::Pause>,
@@ -128,8 +143,8 @@ pub(crate) struct Responder {
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
         use Topic::{
-            Adoption, Backup, Blocked, Content, Eviction, Pause, PubSub, PubSubAfter, Relay, Replicas,
-            Sentinel, Settings,
+            Adoption, Backup, Blocked, Common, Content, Eviction, Pause, PubSub, PubSubAfter, PutBack, Relay,
+            Replicas, Sentinel, Settings, Shard, ShardPubSub,
         };
         let code = question.try_get_u8().ok()?;
         Some(
@@ -146,6 +161,10 @@ impl Responder {
                 Content,
                 Replicas,
                 Pause,
+                ShardPubSub,
+                Shard,
+                Common,
+                PutBack,
             ]
             .into_iter()
             .find(|topic| *topic as u8 == code)?
@@ -162,6 +181,14 @@ impl Responder {
                 }
                 Replicas => serde_json::to_vec(&self.replicas.refusals.causes()).ok()?.into(),
                 Pause => super::pause::respond(&self.pause, question)?,
+                ShardPubSub => {
+                    self.heard.answer(&self.subscriptions, question.try_get_u64_le().ok()?, &question)
+                }
+                Shard => {
+                    serde_json::to_vec(&Report::of(&*self.handle.upgrade()?, &self.config).await).ok()?.into()
+                }
+                Common => common::respond(&*self.handle.upgrade()?, &question).await?,
+                PutBack => self.blocked.upgrade()?.take_moved(&question)?,
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
                 Eviction => self.eviction.upgrade()?.respond(&question),

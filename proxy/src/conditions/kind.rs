@@ -35,15 +35,22 @@ pub(super) const BACKUP_FAILING: Kind =
 pub(super) const RESTORE_CHECK_FAILED: Kind =
     Kind("restore-check-failed", WARNING, "docs/backup.md#test-restores");
 pub(super) const REPLICA_REFUSED: Kind = Kind("replica-refused", WARNING, "docs/export.md");
+pub(super) const UNCLAIMED: Kind = Kind("unclaimed", CRITICAL, "docs/sharding.md#restore");
+pub(super) const SHARD_DOWN: Kind = Kind("shard-down", CRITICAL, "docs/sharding.md#health");
+pub(super) const SHARD_DEGRADED: Kind = Kind("shard-degraded", WARNING, "docs/sharding.md#health");
+pub(super) const SHARDS_DIFFER: Kind =
+    Kind("shards-differ", WARNING, "docs/sharding.md#users-functions-and-settings");
 pub(super) const NOT_FINALIZED: Kind = Kind("not-finalized", INFO, "docs/upgrading.md#rolling-upgrade");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 21] = [
+pub(super) const ALL: [Kind; 25] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
     NO_LEADER,
     PARKED,
+    UNCLAIMED,
+    SHARD_DOWN,
     OUT_OF_MEMORY,
     DISKS_FULL,
     SOURCE_DOWN,
@@ -52,7 +59,9 @@ pub(super) const ALL: [Kind; 21] = [
     IMPORTING,
     NOT_REPLICATED,
     DETACHED,
+    SHARDS_DIFFER,
     MEMBER_DOWN,
+    SHARD_DEGRADED,
     STORAGE_DOWN,
     ALARM,
     BUSY,

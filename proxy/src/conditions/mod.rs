@@ -2,6 +2,7 @@
 
 mod kind;
 mod members;
+mod shards;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +20,7 @@ pub(crate) use self::members::unavailability;
 use crate::cluster::adoption::gate::Route;
 use crate::cluster::content::Content;
 use crate::cluster::respondent::{Topic, ask_reachable};
+use crate::sharding::status::{ShardStatus, Status};
 use crate::shared::Shared;
 
 const SCRAPE_WAIT: Duration = Duration::from_millis(50);
@@ -49,6 +51,9 @@ pub(crate) struct Verdict {
     pub(crate) conditions: Vec<Condition>,
     /// Empty while the cluster does not hold the clients' data, as before an adoption.
     pub(crate) contents: BTreeMap<u64, Content>,
+    /// The previous release has no shards.
+    #[serde(default)]
+    pub(crate) shards: Vec<ShardStatus>,
 }
 
 impl Verdict {
@@ -70,8 +75,10 @@ impl Verdict {
         {
             conditions.extend(causes.iter().map(|cause| kind::REPLICA_REFUSED.on(id, cause)));
         }
+        let sharding = Status::with_reports(shared).await;
+        conditions.extend(shards::conditions(&sharding));
         conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));
-        Self { members, conditions, contents: BTreeMap::new() }
+        Self { members, conditions, contents: BTreeMap::new(), shards: sharding.shards }
     }
 
     pub(crate) async fn with_contents(shared: &Shared, members: Vec<MemberStatus>) -> Self {

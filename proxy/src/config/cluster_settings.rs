@@ -25,7 +25,7 @@ const OPTIONS: [&str; 5] = [
     "listen.redis_mode",
 ];
 /// A sorted set of `option=value`.
-const KEY: &[u8] = b"settings";
+pub(crate) const KEY: &[u8] = b"settings";
 /// The value that removes a cluster-wide setting.
 pub(crate) const UNSET: &str = "default";
 /// How long a node may take to apply a change, and how often it polls for changes that it has missed.

@@ -15,7 +15,6 @@ use crate::local_commands::in_log::innermost;
 use crate::local_commands::{self, NO_DEBUGGER};
 use crate::resp::lookup::{Found, find};
 use crate::session::Session;
-use crate::sharding;
 
 /// Checked here so that the error is the same for every storage.
 const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
@@ -33,9 +32,6 @@ pub(super) fn check(caller: &Caller, args: &[&[u8]], stale_users: Option<&Stop>)
         let (spec, args) = innermost(found.spec, args).unwrap_or((found.spec, args));
         let error = command::shard::slot_of(spec, args).err();
         caller.shared.shard_checks.note(spec.name, Some(caller.client.address), error.as_ref());
-    }
-    if found.spec.group == Group::PubSub {
-        sharding::check_channels(&caller.shared, found.spec, args)?;
     }
     // The proxy's own commands still run, so that a node without a majority can be administered.
     if let Some(stop) = stale_users

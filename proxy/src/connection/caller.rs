@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter::error::Outcome;
+use adapter::shard::Ownership;
 use adapter::{Reply, Spec};
 use conf::FailureReplies;
 use raft::handle::Lead;
@@ -31,6 +32,10 @@ pub(crate) struct Caller {
     pub(crate) client: Arc<Client>,
     pub(crate) session: Session,
     pub(crate) account: Arc<Account>,
+    /// The shard's record when the pipeline began, or last waited. It is only a hint.
+    pub(super) ownership: Option<Arc<Ownership>>,
+    /// Until when the commands of this pipeline wait for a move, once one has had to.
+    pub(super) held_until: Option<tokio::time::Instant>,
     /// The client's certificate, if it has one, was checked.
     pub(super) has_shown_certificate: bool,
     /// This node was the leader when the client connected.
@@ -52,7 +57,16 @@ impl Caller {
         let session = Session::new(&shared.config.load(), &shared.users);
         let came_to_leader = shared.handle.proxies().has_majority() && shared.handle.lead() == Lead::Here;
         let account = Account::new(Arc::clone(&shared), Arc::clone(&client));
-        Self { shared, client, session, account, has_shown_certificate: false, came_to_leader }
+        Self {
+            shared,
+            client,
+            session,
+            account,
+            ownership: None,
+            held_until: None,
+            has_shown_certificate: false,
+            came_to_leader,
+        }
     }
 
     /// The context of a command that the proxy answers itself.

@@ -30,6 +30,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             true => Box::pin(self.caller.learn_users(requests)).await,
             false => None,
         };
+        self.caller.held_until = None;
         let mut first = 0;
         while let Err(interrupt) = self.run_from(first, requests, stale_users.as_ref()).await {
             match interrupt {
@@ -51,6 +52,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut args: Vec<&[u8]> = Vec::with_capacity(8);
         let mut group = Group::new(requests);
         self.store.forget_write();
+        self.caller.refresh_ownership();
         self.fed.begin_pipeline();
         for index in first..requests.len() {
             args.clear();
@@ -102,6 +104,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if self.socket.seat.is_reserved() && !local_commands::is_administrative(&found) {
             self.run_group(group).await?;
             return Err(Closed::TooMany.into());
+        }
+        if routing::may_be_held(&self.caller, found.spec, args) {
+            self.run_group(group).await?;
+            if let Err(stop) = Box::pin(routing::hold(&mut self.caller, found.spec, args)).await {
+                return Ok(Some(Err(stop)));
+            }
         }
         if let Some(moved) = routing::redirect(&self.caller, found.spec, args) {
             self.run_group(group).await?;

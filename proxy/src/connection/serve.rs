@@ -62,6 +62,7 @@ impl Connection<Stream> {
                 return Err(Closed::Asked);
             }
             self.socket.seat.prove(&self.caller)?;
+            self.leave_moved_channels();
             if self.store.has_resubscribed && Box::pin(self.hold_confirmations()).await? {
                 continue;
             }

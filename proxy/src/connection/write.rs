@@ -9,6 +9,8 @@
 
 use adapter::batch::Scope;
 use adapter::command::Deferral;
+use adapter::command::held;
+use adapter::shard::MOVING;
 use adapter::version::WITH_KEPT_PLACES;
 use adapter::{CommandBuffer, Reply};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -19,6 +21,7 @@ use super::proposal::{MAX_DEFERRABLE_BYTES, Proposal};
 use super::store::Store;
 use crate::blocked::Pop;
 use crate::resp::errors::RespError;
+use crate::sharding::watch::await_retry;
 
 /// What the next proposal of deferred commands needs.
 #[derive(Clone, Copy, Default)]
@@ -27,6 +30,8 @@ pub(super) struct Retry {
     keeps_place: bool,
     /// A higher limit for the replies.
     reply_limit: Option<u64>,
+    /// The first one's slot is moving.
+    is_held: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
@@ -39,6 +44,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         retry: &mut Retry,
     ) -> Result<Vec<Reply>, Reply> {
         let attempt = std::mem::take(proposal);
+        if std::mem::take(&mut retry.is_held) {
+            Box::pin(self.await_move()).await?;
+        }
         let (is_deferrable, may_be_large) =
             (attempt.bytes() <= MAX_DEFERRABLE_BYTES, attempt.may_have_large_reply);
         if !is_deferrable && may_be_large {
@@ -58,12 +66,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let Deferral { answered, reply_bytes } = deferral;
             *proposal = Proposal::after(answered, &copy).map_err(|_| raft::ProposeError::Unknown.reply())?;
             proposal.may_have_large_reply = may_be_large;
-            retry.keeps_place = answered == 0 && reply_bytes.is_none();
+            retry.is_held = replies[answered] == held();
+            retry.keeps_place = answered == 0 && reply_bytes.is_none() && !retry.is_held;
             let next = self.caller.account.next_reply_limit(deferral, replies.len() - answered, reply_limit);
             retry.reply_limit = next.or(retry.reply_limit);
             replies.truncate(answered);
         }
         Ok(replies)
+    }
+
+    /// Waits after the last proposal was refused because a slot is moving.
+    pub(super) async fn await_move(&mut self) -> Result<(), Reply> {
+        self.socket.reservation = None;
+        let deadline = self.caller.hold_deadline();
+        let may_retry = await_retry(&self.caller.shared, self.caller.session.written, deadline).await;
+        if may_retry { Ok(()) } else { Err(MOVING.into()) }
     }
 }
 

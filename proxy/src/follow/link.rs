@@ -12,6 +12,8 @@ use adapter::CommandBuffer;
 use adapter::batch::Scope;
 use adapter::command::DEFERRED;
 use adapter::command::follow::{self, Change, Link, Op, Phase, Setup, Source, State, Steps, Verdict};
+use adapter::command::selection::Selection;
+use adapter::shard::Slots;
 use adapter::usage::Usage;
 use adapter::version::WITH_KEPT_COPY;
 use conf::{ClusterConfig, Consistency};
@@ -26,6 +28,7 @@ use super::decoder::{Decoded, Decoder};
 use super::receiver::{self, PsyncReply};
 use super::{password, spool};
 use crate::resp::client::{Connection, Login};
+use crate::sharding;
 use crate::shared::Shared;
 
 /// Batches in flight.
@@ -178,6 +181,8 @@ impl Session<'_> {
         let free = statvfs(&directory).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
         let (writer, reader) =
             spool::new(directory, config.source.buffer_bytes.min(free / 4) / sources as u64);
+        let slots = sharding::ownership(&self.shared).map(|record| record.slots());
+        let slots = slots.filter(|slots| *slots != Slots::all());
         let (sender, pieces) = mpsc::channel(1);
         let decoder = Decoder {
             pieces: sender,
@@ -186,7 +191,7 @@ impl Session<'_> {
             cluster_version: self.shared.cluster_version(),
             shard: (sources > 1).then_some(self.index),
             batch: Steps::default(),
-            selection: state.selection.clone(),
+            selection: Selection { slots, ..state.selection.clone() },
         };
         let (named, committed) =
             (|name: &str| thread::Builder::new().name(name.to_owned()), Arc::downgrade(committed));

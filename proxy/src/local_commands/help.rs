@@ -97,6 +97,8 @@ pub(super) const CLIENT: &[&str] = &[
 /// `CLUSTER HELP`
 pub(super) const CLUSTER: &[&str] = &[
     "CLUSTER <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CANCELSLOTMIGRATIONS",
+    "    Cancel the move of slots from this shard.",
     "COUNT-FAILURE-REPORTS <node-id>",
     "    Return number of failure reports for <node-id>.",
     "COUNTKEYSINSLOT <slot>",
@@ -107,6 +109,8 @@ pub(super) const CLUSTER: &[&str] = &[
     "    Remove a node from the cluster.",
     "GETKEYSINSLOT <slot> <count>",
     "    Return key names stored by current node in a slot.",
+    "GETSLOTMIGRATIONS",
+    "    Return the current and the last move of slots.",
     "INFO",
     "    Return information about the cluster.",
     "KEYSLOT <key>",
@@ -116,6 +120,8 @@ pub(super) const CLUSTER: &[&str] = &[
     "    Output format is an array where each array element is a map containing attributes of a link",
     "MEET <ip> <port> [<bus-port>]",
     "    Connect nodes into a working cluster.",
+    "MIGRATESLOTS SLOTSRANGE <start> <end> [<start> <end> ...] NODE <node-id>",
+    "    Move slots of this shard to that of <node-id>.",
     "MYID",
     "    Return the node id.",
     "MYSHARDID",

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use adapter::command::{arg, follow, text};
 use adapter::error::Outcome;
+use adapter::shard::State;
 use adapter::{DetachOptions, Detached, Reply, Stop};
 use conf::Consistency;
 use conf::MAX_NODE_ID;
@@ -37,6 +38,9 @@ async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
     if follow::read(handle.adapter()).await?.is_some() {
         return Err(failed("the cluster follows another server; REPLICAOF NO ONE ends that".to_owned()));
+    }
+    if handle.adapter().ownership().is_some_and(|record| record.state != State::Idle) {
+        return Err(failed("the shard takes part in a move".to_owned()));
     }
     if options.is_dry_run || !follow::is_read_only(handle.adapter()).await {
         let checked =

@@ -56,6 +56,7 @@ pub(crate) fn install() -> Arc<Registry> {
 pub(crate) fn refresh(shared: &Shared) {
     publish(&shared.handle);
     shared.tracking.publish();
+    crate::sharding::publish_metrics(shared);
     shared.eviction.publish_metrics();
     shared.backups.publish(&shared.config.load());
     shared.clients.memory.publish(shared.config.load().limits.max_client_memory);

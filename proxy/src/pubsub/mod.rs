@@ -44,13 +44,15 @@ pub(crate) struct PubSub {
     /// The subscriptions of `listen.sentinel` clients, which receive only Sentinel events.
     pub(crate) of_sentinel: Arc<Subscriptions>,
     pub(crate) in_log: Arc<LogLink>,
-    others: PeerLinks,
+    pub(crate) others: Arc<PeerLinks>,
 }
 
 /// The receiver count of a message, with the responses of other members still pending.
 pub(crate) struct Receivers {
     here: u64,
     elsewhere: Vec<oneshot::Receiver<Answer>>,
+    /// As in Redis Cluster, the subscribers of other shards are not counted.
+    on_other_shards: Vec<oneshot::Receiver<Answer>>,
 }
 
 impl PubSub {
@@ -58,7 +60,7 @@ impl PubSub {
     pub(crate) fn new(handle: Handle) -> Self {
         let here = Arc::new(Subscriptions::recording_changes());
         let in_log = Arc::new(LogLink::new(handle.clone(), Arc::clone(&here)));
-        Self { here, of_sentinel: Arc::default(), in_log, others: PeerLinks::new(handle) }
+        Self { here, of_sentinel: Arc::default(), in_log, others: Arc::new(PeerLinks::new(handle)) }
     }
 
     /// Sends a message to the subscribers on all nodes. It is queued for local subscribers before this returns.
@@ -66,7 +68,9 @@ impl PubSub {
     pub(crate) fn publish(&self, index: u64, channel: &[u8], message: &[u8], sharded: bool) -> Receivers {
         let (channel, message) = (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message));
         let here = self.here.publish(&channel, &message, sharded) as u64;
-        Receivers { here, elsewhere: self.others.ask(&Call::Publish { channel, message, sharded }, index) }
+        let on_other_shards = if sharded { Vec::new() } else { self.others.tell_shards(&channel, &message) };
+        let elsewhere = self.others.ask(&Call::Publish { channel, message, sharded }, index);
+        Receivers { here, elsewhere, on_other_shards }
     }
 
     /// The names that have subscribers on any node, optionally filtered by a pattern.
@@ -111,6 +115,9 @@ impl Receivers {
     /// The total number of receivers. Members that do not respond in time count as zero.
     pub(crate) async fn count(self) -> u64 {
         let mut count = self.here;
+        for delivered in self.on_other_shards {
+            let _ = delivered.await;
+        }
         for answer in self.elsewhere {
             if let Ok(Answer::Counts(more)) = answer.await {
                 count = more.into_iter().fold(count, u64::saturating_add);

@@ -1,4 +1,4 @@
-//! Forwards Pub/Sub messages and queries to the other members.
+//! Forwards Pub/Sub messages and queries to the other members, and messages to those of other shards.
 //!
 //! Each member has one queue and at most one request in flight, which carries everything queued when it started. So
 //! messages arrive in order, and a burst needs few requests. Publishers stop waiting for a slow or dead member until it
@@ -6,13 +6,15 @@
 //! until it confirms that, and it disconnects the subscribers that may have missed a message.
 
 use std::collections::HashMap;
-use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use adapter::shard::ShardId;
+use bytes::Bytes;
 use metrics::Counter;
 use raft::Handle;
 use raft::types::NodeId;
+use tokio::runtime;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -30,12 +32,18 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The size limit of a member's queue. Further messages are dropped, but an empty queue accepts one of any size.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
 
-/// The links to all other members.
-pub(super) struct PeerLinks {
+/// A member, and its shard unless that is this node's.
+type Peer = (Option<ShardId>, NodeId);
+type Links = Mutex<HashMap<Peer, Link>>;
+
+/// The links to all other nodes.
+pub(crate) struct PeerLinks {
     handle: Handle,
+    runtime: runtime::Handle,
     /// A random id that distinguishes this process from earlier runs of the node.
     process: u64,
-    links: Mutex<HashMap<NodeId, Link>>,
+    links: Links,
+    to_shards: Links,
     lost: Counter,
 }
 
@@ -71,28 +79,61 @@ struct Waiting {
 impl PeerLinks {
     pub(super) fn new(handle: Handle) -> Self {
         let lost = metrics::counter!("raft_proxy_pubsub_lost_total");
-        Self { handle, process: rand::random(), links: Mutex::default(), lost }
+        let (runtime, (links, to_shards)) = (runtime::Handle::current(), Default::default());
+        Self { handle, runtime, process: rand::random(), links, to_shards, lost }
     }
 
     /// Queues a call for every other member. Returns response channels for the responsive ones.
     pub(super) fn ask(&self, call: &Call, after: u64) -> Vec<oneshot::Receiver<Answer>> {
-        let members = self.handle.others();
-        if members.is_empty() {
-            return Vec::new();
-        }
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-        if links.len() > members.len() {
-            links.retain(|member, _| members.contains(member));
-        }
-        let ask =
-            |member| links.entry(member).or_insert_with(|| self.link(member)).queue.add(call.clone(), after);
-        members.into_iter().filter_map(ask).collect()
+        self.ask_each(
+            &self.links,
+            self.handle.others().into_iter().map(|id| (None, id)).collect(),
+            call,
+            after,
+        )
     }
 
-    fn link(&self, member: NodeId) -> Link {
+    /// Queues a message for every member of the other shards. Returns response channels for the responsive ones.
+    pub(super) fn tell_shards(&self, channel: &Bytes, message: &Bytes) -> Vec<oneshot::Receiver<Answer>> {
+        let Some(record) = self.handle.adapter().ownership().filter(|record| record.is_enabled) else {
+            return Vec::new();
+        };
+        // A restored copy must not reach the subscribers of the original.
+        let shards = record.others().filter(|_| self.handle.has_claimed(&record));
+        let peers =
+            shards.flat_map(|(id, shard)| shard.members.iter().map(move |member| (Some(id), member.id)));
+        let call = Call::Publish { channel: channel.clone(), message: message.clone(), sharded: false };
+        self.ask_each(&self.to_shards, peers.collect(), &call, 0)
+    }
+
+    /// Like [`Self::tell_shards`], for a message that every member finds in the log. Only the entry's leader sends it.
+    pub(super) fn relay_logged(&self, channel: &Bytes, message: &Bytes) {
+        if self.handle.adapter().ownership().is_some() && self.handle.applies_own_entries() {
+            self.tell_shards(channel, message);
+        }
+    }
+
+    fn ask_each(
+        &self,
+        links: &Links,
+        peers: Vec<Peer>,
+        call: &Call,
+        after: u64,
+    ) -> Vec<oneshot::Receiver<Answer>> {
+        let mut links = links.lock().unwrap_or_else(PoisonError::into_inner);
+        if links.len() > peers.len() {
+            links.retain(|peer, _| peers.contains(peer));
+        }
+        let ask = |peer| links.entry(peer).or_insert_with(|| self.link(peer)).queue.add(call.clone(), after);
+        peers.into_iter().filter_map(ask).collect()
+    }
+
+    fn link(&self, peer: Peer) -> Link {
+        // A storage may deliver its events on a thread of its own.
+        let _runtime = self.runtime.enter();
         let queue =
             Arc::new(Queue { waiting: Mutex::default(), added: Notify::new(), lost: self.lost.clone() });
-        let carry = carry(Arc::clone(&queue), self.handle.clone(), member, self.process);
+        let carry = carry(Arc::clone(&queue), self.handle.clone(), peer, self.process);
         Link { queue, _task: AbortOnDropHandle::new(raft::spawn(carry)) }
     }
 }
@@ -155,7 +196,8 @@ impl Queue {
 }
 
 /// Sends a member's queued calls in batches, one request at a time.
-async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
+async fn carry(queue: Arc<Queue>, handle: Handle, (shard, member): Peer, process: u64) {
+    let own_id = handle.status().id;
     for number in 1..u64::MAX {
         let Waiting { calls, mut askers, bytes, after, published, lost, .. } = queue.take().await;
         let count = calls.len();
@@ -163,11 +205,18 @@ async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) 
         let request = (PeerRequest { process, number, calls }, lost.map(|lost| lost.elapsed()));
         let question = postcard::to_vec(&request).unwrap_or_default();
         let patience = REQUEST_TIMEOUT + Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
-        let question = match after {
-            0 => respondent::question(Topic::PubSub, &question),
-            index => respondent::question_after(Topic::PubSubAfter, index, &question),
+        let mut asked = match (shard, after) {
+            (None, 0) => handle.ask(member, respondent::question(Topic::PubSub, &question), patience),
+            (None, index) => {
+                handle.ask(member, respondent::question_after(Topic::PubSubAfter, index, &question), patience)
+            }
+            (Some(shard), _) => {
+                // Node ids are unique only within a shard.
+                let sender = handle.adapter().ownership().map_or(0, |record| record.id) ^ own_id;
+                let question = respondent::question_after(Topic::ShardPubSub, sender, &question);
+                handle.ask_shard(shard, member, question, patience)
+            }
         };
-        let mut asked = pin!(handle.ask(member, question, patience));
         let answer = match timeout(UNRESPONSIVE_AFTER, &mut asked).await {
             Ok(answer) => answer,
             Err(_) => {

@@ -1,12 +1,13 @@
 //! Delivers the messages and keyspace notifications that the storage emits while it applies the log.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use adapter::events::{Class, Event, EventInterest, Listener};
 use bytes::Bytes;
 use conf::{KeyspaceEvents, Live};
 
+use super::peer_links::PeerLinks;
 use crate::clients::Client;
 use crate::pubsub::Subscriptions;
 
@@ -16,6 +17,8 @@ pub(crate) struct StorageEvents {
     pub(crate) config: Live,
     /// This node's subscribers.
     pub(crate) subscriptions: Arc<Subscriptions>,
+    /// The way to the other shards.
+    pub(crate) others: Weak<PeerLinks>,
 }
 
 impl Listener for StorageEvents {
@@ -27,6 +30,11 @@ impl Listener for StorageEvents {
     fn hear(&self, events: &[Event]) {
         let chosen = self.config.load().listen.keyspace_events;
         for event in events {
+            if let Event::Published { channel, message, sharded: false } = event
+                && let Some(others) = self.others.upgrade()
+            {
+                others.relay_logged(channel, message);
+            }
             match event {
                 // Events from replaying the log after a restart are not new.
                 Event::Published { .. } | Event::Notified { .. } if !self.subscriptions.follows_log() => {}

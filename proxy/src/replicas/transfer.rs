@@ -90,7 +90,7 @@ impl Source {
             is_followed && target != Target::RaftProxy && plan.summary().version_specific_streams > 0;
         plan.check_streams(target.name(), target.stream_format())?;
         let format = plan.needed_stream_format();
-        if defers_streams || format > StreamFormat::Redis70 {
+        if defers_streams || format > StreamFormat::Redis70 || plan.has_hidden_keys() {
             plan = self.pass(move |input| plan.revise(input, format, defers_streams)).await?;
         }
         let output = Output(parts.clone());

@@ -129,6 +129,7 @@ impl Server {
         tasks.spawn(shedding::run(self.shared()));
         tasks.spawn(crate::cluster::pause::run(self.shared()));
         tasks.spawn(crate::follow::run(self.shared()));
+        tasks.spawn(crate::sharding::watch::wake_clients(self.shared()));
         let watched = self.shared();
         tasks.spawn(async move { watched.stalls.watch().await });
         tasks.spawn(async move { shared.users.follow(&shared.clients).await });

@@ -4,22 +4,37 @@
 //! |---|---|
 //! | [`command`] | `RAFT.SHARD` |
 //! | [`status`] | the slots and moves, for operators |
+//! | [`report`] | what the shards tell each other about their health and size |
+//! | [`moves`] | checks and begins a move |
+//! | [`common`] | the users, functions and settings, which all shards should share |
+//! | [`watch`] | holds commands during a move, and wakes the clients afterwards |
 //! | [`check`] | finds the commands that a shard would refuse, before sharding is enabled |
 
 pub(crate) mod check;
 pub(crate) mod command;
+pub(crate) mod common;
+pub(crate) mod moves;
+pub(crate) mod report;
 pub(crate) mod status;
+pub(crate) mod watch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use adapter::command::shard::{admit_channels, common_slot, names_with_slots};
+use adapter::command::shard::{common_slot, names_with_slots};
 use adapter::command::{attribution, resolve};
 use adapter::error::Outcome;
 use adapter::keyspace::MAX_DATABASES;
-use adapter::shard::{Gate, Ownership};
-use adapter::{CommandBuffer, DatabaseKey, Spec, Stop};
+use adapter::shard::{Ownership, ShardId, State};
+use adapter::{CommandBuffer, DatabaseKey, Stop};
+use bytes::Bytes;
+use raft::Handle;
+use raft::network::proxies::Unanswered;
 
 use crate::shared::Shared;
+
+/// How long another shard may take to commit what it is asked for.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sentinel clients would send the keys of all slots to one shard.
 pub(crate) const NO_SENTINEL: Stop =
@@ -30,9 +45,32 @@ pub(crate) fn ownership(shared: &Shared) -> Option<Arc<Ownership>> {
     shared.handle.adapter().ownership().filter(|record| record.is_enabled)
 }
 
-/// Fails if a Pub/Sub command names shard channels of several slots, or of another shard.
-pub(crate) fn check_channels(shared: &Shared, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
-    ownership(shared).map_or(Ok(()), |record| admit_channels(&Gate::new(record, 0, false), spec, args))
+/// Sends a request to one member of another shard. It tries the next only if the request has not arrived.
+pub(crate) async fn ask_once(handle: &Handle, shard: ShardId, question: Bytes) -> Result<Bytes, Unanswered> {
+    let record = handle.adapter().ownership();
+    let members =
+        record.as_ref().and_then(|record| record.map.shards.get(&shard)).map(|shard| &shard.members);
+    for member in members.into_iter().flatten() {
+        match handle.ask_shard(shard, member.id, question.clone(), REQUEST_TIMEOUT).await {
+            Err(Unanswered::NotSent) => {}
+            answer => return answer,
+        }
+    }
+    Err(Unanswered::NotSent)
+}
+
+/// Sets the metrics, if the cluster is a shard.
+pub(crate) fn publish_metrics(shared: &Shared) {
+    let Some(record) = shared.handle.adapter().ownership() else { return };
+    let moving = match &record.state {
+        State::Sending(terms, _) | State::Receiving(terms, _) => terms.slots.iter().count(),
+        State::Idle | State::Purging(_) => 0,
+    };
+    metrics::gauge!("raft_proxy_shards")
+        .set(if record.is_enabled { record.map.shards.len() } else { 0 } as f64);
+    metrics::gauge!("raft_proxy_shard_slots").set(record.slots().iter().count() as f64);
+    metrics::gauge!("raft_proxy_shard_moving_slots").set(moving as f64);
+    metrics::gauge!("raft_proxy_shard_hidden_keys").set(status::hidden_keys(&record) as f64);
 }
 
 /// Fails if a transaction names or watches keys of several slots.

@@ -31,6 +31,7 @@ use crate::pubsub::storage_events::StorageEvents;
 use crate::replicas::Replicas;
 use crate::server::stalls::Stalls;
 use crate::sharding::check::Checks;
+use crate::sharding::watch::RecordWatch;
 use crate::stats::Stats;
 use crate::stats::monitors::Monitors;
 use crate::stats::slow_log::SlowLog;
@@ -92,6 +93,8 @@ pub(crate) struct Shared {
 
     /// `RAFT.SHARD CHECK`.
     pub(crate) shard_checks: Arc<Checks>,
+    /// The changes of the shard's ownership record.
+    pub(crate) record_watch: Arc<RecordWatch>,
     /// Whether the process was just paused.
     pub(crate) stalls: Stalls,
     /// The resident memory when the server was created.
@@ -115,7 +118,11 @@ impl Shared {
         let tracking = Arc::new(Tracking::new(Arc::clone(&clients), config.clone()));
         let replicas = Arc::new(Replicas::new(config.clone()));
         let pubsub = PubSub::new(handle.clone());
-        let events = StorageEvents { config: config.clone(), subscriptions: Arc::clone(&pubsub.here) };
+        let events = StorageEvents {
+            config: config.clone(),
+            subscriptions: Arc::clone(&pubsub.here),
+            others: Arc::downgrade(&pubsub.others),
+        };
         // Before `Users` and `Blocked`, which add their own listeners.
         wiring::listen_to_storage(&handle, &tracking, &replicas, events);
         let shared = Self {
@@ -136,6 +143,7 @@ impl Shared {
             slow_log: SlowLog::default(),
             monitors: Arc::default(),
             shard_checks: Arc::default(),
+            record_watch: RecordWatch::new(&handle),
             stalls: Stalls::default(),
             startup_bytes: metrics::resident_bytes(),
             started: Instant::now(),
@@ -162,7 +170,8 @@ impl Shared {
 
     /// Whether clients are shown a Redis Cluster.
     pub(crate) fn shows_cluster(&self) -> bool {
-        self.config.load().listen.redis_mode == RedisMode::Auto && self.is_clustered()
+        let is_wanted = self.config.load().listen.redis_mode == RedisMode::Auto;
+        (is_wanted || crate::sharding::ownership(self).is_some()) && self.is_clustered()
     }
 
     /// The `redis_mode` that clients are shown.

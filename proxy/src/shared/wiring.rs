@@ -32,6 +32,7 @@ pub(super) fn listen_to_storage(
 pub(super) fn respond_to_proxies(shared: &Shared) {
     shared.handle.proxies().respond_with(Arc::new(Responder {
         handle: Arc::downgrade(&shared.cluster.handle),
+        config: shared.config.clone(),
         adoption: Arc::clone(&shared.adoption),
         eviction: Arc::downgrade(&shared.eviction),
         backups: Arc::clone(&shared.backups),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use adapter::shard::{Ownership, ShardId};
 use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
 use conf::Consistency;
@@ -83,6 +84,27 @@ pub trait DataService: Send + Sync + 'static {
     /// Sends a request to another member's proxy and waits up to `timeout` for the reply.
     fn ask(&self, member: NodeId, question: Bytes, timeout: Duration)
     -> Boxed<'_, Result<Bytes, Unanswered>>;
+
+    /// Like [`Self::ask`], for a member of another shard.
+    fn ask_shard(
+        &self,
+        _shard: ShardId,
+        _member: NodeId,
+        _question: Bytes,
+        _timeout: Duration,
+    ) -> Boxed<'_, Result<Bytes, Unanswered>> {
+        Box::pin(std::future::ready(Err(Unanswered::NotSent)))
+    }
+
+    /// Whether this node's cluster [may serve](Ownership::is_claimed_by) the slots of the record.
+    fn has_claimed(&self, _record: &Ownership) -> bool {
+        true
+    }
+
+    /// Whether this node leads, and has applied an entry of its own term. No other node can say so of the same entries.
+    fn applies_own_entries(&self) -> bool {
+        true
+    }
 
     /// The leader, if it is certain. Uses only local state.
     fn lead(&self) -> Lead {

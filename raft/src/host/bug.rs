@@ -29,4 +29,6 @@ pub enum Bug {
     ExpiryByWallClock,
     /// A pipeline reports entries as replicated that it has only sent.
     PipelineCountsSent,
+    /// A bug in the moves of slots, which the simulator must [plant](adapter::shard::Bug::plant).
+    OfShards(adapter::shard::Bug),
 }

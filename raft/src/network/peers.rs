@@ -21,14 +21,16 @@ struct Inner {
     /// The members' addresses in this node's configuration.
     configured: HashMap<NodeId, String>,
     pools: RwLock<BTreeMap<NodeId, Arc<Pool>>>,
+    /// Those to the members of other shards, by address.
+    foreign: RwLock<BTreeMap<String, Arc<Pool>>>,
     traffic: RwLock<BTreeMap<NodeId, Arc<Traffic>>>,
 }
 
 impl Peers {
     /// `configured` holds the members' addresses from this node's configuration.
     pub(crate) fn new(credentials: Credentials, configured: HashMap<NodeId, String>) -> Self {
-        let (pools, traffic) = (RwLock::default(), RwLock::default());
-        Self(Arc::new(Inner { credentials, configured, pools, traffic }))
+        let (pools, foreign, traffic) = Default::default();
+        Self(Arc::new(Inner { credentials, configured, pools, foreign, traffic }))
     }
 
     /// The members' addresses in this node's configuration.
@@ -63,10 +65,19 @@ impl Peers {
         Pool::uncounted(node, address, self.0.credentials.clone()).probe(deadline).await
     }
 
-    /// A pool for a member of another shard.
-    pub(crate) fn in_other_cluster(&self, address: &str) -> Pool {
-        let own = self.0.credentials.clone();
-        Pool::uncounted(0, address, Credentials { cluster: "".into(), ledger: Arc::default(), ..own })
+    /// The pool for a member of another shard.
+    pub(crate) fn in_other_cluster(&self, address: &str) -> Arc<Pool> {
+        let mut pools = self.0.foreign.write().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(pools.entry(address.to_owned()).or_insert_with(|| {
+            let credentials =
+                Credentials { cluster: "".into(), ledger: Arc::default(), ..self.0.credentials.clone() };
+            Arc::new(Pool::uncounted(0, address, credentials))
+        }))
+    }
+
+    /// Closes the connections to the other shards' members whose addresses are no longer in use.
+    pub(crate) fn retain_foreign(&self, is_used: impl Fn(&str) -> bool) {
+        self.0.foreign.write().unwrap_or_else(PoisonError::into_inner).retain(|address, _| is_used(address));
     }
 
     fn find(&self, node: NodeId) -> Option<Arc<Pool>> {

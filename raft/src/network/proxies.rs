@@ -45,7 +45,7 @@ pub enum Unanswered {
 
 /// Handles requests from other members' proxies.
 pub trait ProxyHandler: Send + Sync + 'static {
-    /// Returns the response to a request from the member `from`.
+    /// Returns the response to a request from the member `from`, which is 0 for a node of another shard.
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes>;
 
     /// Receives commands that a follower has forwarded, before they are proposed. It may change their arguments.

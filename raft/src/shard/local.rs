@@ -5,6 +5,7 @@ use std::sync::Arc;
 use adapter::command::shard::{Comparison, Step, TargetStep};
 use adapter::shard::{Member, Ownership, Progress, Shard, ShardId, SlotMap, State};
 use adapter::snapshot::Digest;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -22,8 +23,12 @@ use crate::version::WITH_SHARDS;
 pub(crate) enum Request {
     /// Makes an empty cluster a shard of the caller's. The answer is its record.
     Join(SlotMap),
-    /// The answer is the record, which may be outdated.
-    Describe(ShardId),
+    /// The answer is the committed record, and the ID of the Raft group.
+    Identify,
+    /// Tells the caller's map. The answer is the shard's own, which may be outdated.
+    Exchange(ShardId, SlotMap),
+    /// The answer is that of this node's proxy.
+    Proxy(ShardId, Bytes),
     /// The answer is that of [`Group::step`].
     Step(ShardId, Step),
     /// The answer is that of [`Group::digest`].
@@ -38,10 +43,24 @@ pub(crate) async fn answer(replica: &Replica, request: Request) -> Vec<u8> {
     };
     match request {
         Request::Join(map) => wire::encode(&join(replica, map).await),
-        Request::Describe(id) => wire::encode(&is_meant(id)),
+        Request::Identify => {
+            wire::encode(&replica.step(Step::Read).await.map(|record| (record, &replica.cluster_id)))
+        }
+        Request::Exchange(id, map) => {
+            wire::encode(&async { learn(replica, &*is_meant(id)?, &map).await }.await)
+        }
+        Request::Proxy(id, question) => {
+            let outcome = async {
+                is_meant(id)?;
+                let proxy =
+                    replica.proxies.respondent().ok_or_else(|| ShardError::unavailable("it is starting"))?;
+                Ok::<_, ShardError>(proxy.respond(0, question).await)
+            };
+            wire::encode(&outcome.await)
+        }
         Request::Step(id, step) => {
             let outcome = async {
-                is_meant(id).and_then(|_| admit(replica, &step))?;
+                is_meant(id).and_then(|record| admit(replica, &record, &step))?;
                 replica.step(step).await
             };
             wire::encode(&outcome.await)
@@ -57,18 +76,37 @@ pub(crate) async fn answer(replica: &Replica, request: Request) -> Vec<u8> {
 }
 
 /// Checks a step that another shard asks for.
-fn admit(replica: &Replica, step: &Step) -> Result<(), ShardError> {
-    match step {
-        Step::Target(_, TargetStep::Receive(_)) if replica.log.space().for_clients() != Room::Enough => {
-            Err(ShardError::Refused("the target's disk is full".to_owned()))
-        }
-        Step::Accept(..) | Step::Target(..) => Ok(()),
-        _ => Err(ShardError::Refused("only the shard itself takes this step".to_owned())),
+fn admit(replica: &Replica, record: &Ownership, step: &Step) -> Result<(), ShardError> {
+    let is_parcel = matches!(step, Step::Target(_, TargetStep::Receive(_)));
+    if is_parcel {
+        adapter::failpoint::reached("parcel-arrived");
     }
+    if is_parcel && replica.log.space().for_clients() != Room::Enough {
+        return Err(ShardError::Refused("the target's disk is full".to_owned()));
+    }
+    if (is_parcel || matches!(step, Step::Accept(..))) && !record.is_claimed_by(&replica.cluster_id) {
+        return Err(ShardError::Refused("the target has not claimed its slots".to_owned()));
+    }
+    Ok(())
+}
+
+/// Commits the news in a map, if it has any, and returns the shard's own.
+pub(super) async fn learn(
+    replica: &Replica,
+    record: &Ownership,
+    told: &SlotMap,
+) -> Result<SlotMap, ShardError> {
+    let mut map = record.map.clone();
+    map.merge(told, record.id);
+    if map == record.map { Ok(map) } else { Ok(replica.step(Step::Learn(told.clone())).await?.map) }
 }
 
 async fn join(replica: &Replica, map: SlotMap) -> Result<Ownership, ShardError> {
-    let own = record(replica).map(|record| record.id);
+    let record = record(replica);
+    if record.as_ref().is_some_and(|record| !record.is_claimed_by(&replica.cluster_id)) {
+        return Err(ShardError::Refused("the new shard is a restored copy of a shard".to_owned()));
+    }
+    let own = record.map(|record| record.id);
     // The names of nodes in `CLUSTER NODES` come from it.
     if map.shards.iter().any(|(id, shard)| Some(*id) != own && shard.cluster_id == replica.cluster_id) {
         return Err(ShardError::Refused("another shard has the same cluster.id".to_owned()));
@@ -92,15 +130,9 @@ pub(super) async fn commit(replica: &Replica, step: &Step) -> Result<Option<Owne
     Ok(Step::outcome(reply.ok_or_else(|| ShardError::unavailable("the reply to a step is lost"))?)?)
 }
 
-/// The record that this node has applied, if it may act on it.
-///
-/// A cluster that was restored from the backup of one shard among several has that shard's record. It must not take the
-/// original's place.
+/// The record that this node has applied, unless its data is being repaired.
 pub(super) fn record(replica: &Replica) -> Option<Arc<Ownership>> {
-    replica.adapter.ownership().filter(|record| {
-        let is_original = record.own().is_some_and(|own| own.cluster_id == replica.cluster_id);
-        record.is_enabled && (is_original || record.map.shards.len() == 1) && !replica.quarantine.is_active()
-    })
+    replica.adapter.ownership().filter(|record| record.is_enabled && !replica.quarantine.is_active())
 }
 
 /// This shard's entry in the map, with the leader first.

@@ -6,12 +6,14 @@
 //! | `local` | this node's shard: its steps, and the requests of other shards |
 //! | `remote` | another shard, reached on its Raft ports |
 //! | `admin` | an operator's changes |
+//! | `claim` | decides the slots of a restored shard, and of those that are lost |
 //! | `task` | what a shard's leader does: it drives the move, and keeps the map current |
 
 pub(crate) mod admin;
+mod claim;
 pub(crate) mod local;
 mod mover;
-mod remote;
+pub(crate) mod remote;
 pub(crate) mod task;
 
 use adapter::command::shard::{Comparison, Step};
@@ -21,6 +23,7 @@ use adapter::{Stop, StorageError};
 use serde::{Deserialize, Serialize};
 
 pub use self::admin::ShardChange;
+pub use self::claim::Claim;
 pub use self::mover::{Mover, digest_of_copy};
 use crate::error::ProposeError;
 use crate::task::boxed::Boxed;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use adapter::command::shard::{Comparison, Limits, Sender, SourceStep, Step, TargetStep};
 use adapter::error::Outcome;
+use adapter::shard::Bug;
 use adapter::shard::{Cursor, Handover, Move, Ownership, Progress, Receipt, Stage, State, Verified};
 use adapter::snapshot::{Digest, SliceStart};
 use adapter::{Keyspace, Snapshot, Stop};
@@ -90,7 +91,9 @@ impl<'a> Mover<'a> {
             Stage::Released(handover) => return self.activate(terms, *handover, target).await,
             Stage::Cancelled(_) => {
                 self.last_round = None;
-                target.step(Step::Target(terms.id, TargetStep::Discard)).await?;
+                if !record.map.removed.contains(&terms.target) {
+                    target.step(Step::Target(terms.id, TargetStep::Discard)).await?;
+                }
                 return self.step(terms, SourceStep::Finish).await;
             }
         };
@@ -126,6 +129,10 @@ impl<'a> Mover<'a> {
         let (progress, bytes) = send(&mut view, sender, terms, receipt.progress.clone(), target).await?;
         if is_frozen {
             let sealed = target.step(Step::Target(id, TargetStep::Seal(progress.synced))).await?;
+            if Bug::ActivationWithoutRelease.is_planted() {
+                let handover = Handover { epoch: record.map.epoch() + 1, revision: 1 << 20, at_ms: 0 };
+                target.step(Step::Target(id, TargetStep::Activate(handover))).await?;
+            }
             return self.release(terms, &sealed).await;
         }
         if verified == Verified::All && self.has_caught_up(bytes) {
@@ -195,20 +202,21 @@ impl<'a> Mover<'a> {
 /// Sends the parcels of a round. Returns the target's progress after them, and their size.
 async fn send(
     view: &mut View,
-    mut sender: Sender,
+    sender: Sender,
     terms: &Move,
     mut progress: Progress,
     target: &dyn Group,
 ) -> Result<(Progress, usize), ShardError> {
-    let mut bytes = 0;
-    loop {
-        let parcel;
-        (parcel, sender) = view.read(move |view| Ok((sender.next(view)?, sender))).await?;
-        let Some(parcel) = parcel else { return Ok((progress, bytes)) };
+    let read = |mut sender: Sender| move |view: &dyn Keyspace| Ok((sender.next(view)?, sender));
+    let (mut next, mut bytes) = (view.read(read(sender)).await?, 0);
+    while let (Some(parcel), sender) = next {
         (progress, bytes) = (parcel.progress.clone(), bytes + parcel.changes.len());
-        let after = target.step(Step::Target(terms.id, TargetStep::Receive(parcel))).await?;
-        if receipt_of(&after, terms).is_none_or(|receipt| receipt.progress != progress) {
+        let receive = target.step(Step::Target(terms.id, TargetStep::Receive(parcel)));
+        let (after, following) = tokio::join!(biased; receive, view.read(read(sender)));
+        if receipt_of(&after?, terms).is_none_or(|receipt| receipt.progress != progress) {
             return Err(overtaken());
         }
+        next = following?;
     }
+    Ok((progress, bytes))
 }

@@ -1,10 +1,11 @@
 //! Another shard. This node calls its members as one outside their cluster, so they must share the secret.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use adapter::command::shard::{Comparison, Step};
-use adapter::shard::{Ownership, Progress, ShardId, SlotMap};
+use adapter::shard::{Ownership, Progress, Shard, ShardId, SlotMap};
 use adapter::snapshot::Digest;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -12,10 +13,12 @@ use tokio::time::Instant;
 
 use super::local::Request;
 use super::{Group, ShardError};
-use crate::network::pool::Pool;
+use crate::network::pool::{CallError, Pool};
+use crate::network::proxies::Unanswered;
 use crate::network::{path, wire};
 use crate::replica::Replica;
 use crate::task::boxed::Boxed;
+use crate::types::NodeId;
 
 /// The mover limits the time of a digest, which depends on the data.
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
@@ -24,8 +27,8 @@ const BYTES_PER_SECOND: usize = 1 << 20;
 
 /// The connections to a shard's members.
 pub(super) struct Remote {
-    id: ShardId,
-    pools: Vec<Pool>,
+    pub(super) id: ShardId,
+    pools: Vec<Arc<Pool>>,
     /// The member that is asked next. It changes after every failure.
     preferred: AtomicUsize,
     timeout: Duration,
@@ -42,22 +45,21 @@ impl Remote {
         Ok(remote)
     }
 
-    /// Makes `known` a shard of the map. It keeps its connections if the addresses are the same.
+    /// Makes `known` a shard of the map. It keeps its preferred member if the addresses are the same.
     pub(super) fn refresh<'r>(
         known: &'r mut Option<Self>,
         replica: &Replica,
         map: &SlotMap,
         id: ShardId,
     ) -> &'r Self {
-        let members = map.shards.get(&id).into_iter().flat_map(|shard| &shard.members);
-        let addresses: Vec<&str> = members.map(|member| &*member.raft).collect();
+        let addresses = map.shards.get(&id).map(addresses_of).unwrap_or_default();
         known.take_if(|known| {
-            known.id != id || !known.pools.iter().map(Pool::address).eq(addresses.iter().copied())
+            known.id != id || !known.pools.iter().map(|pool| pool.address()).eq(addresses.iter().copied())
         });
         known.get_or_insert_with(|| Self::new(replica, id, addresses))
     }
 
-    fn new(replica: &Replica, id: ShardId, addresses: Vec<&str>) -> Self {
+    pub(super) fn new(replica: &Replica, id: ShardId, addresses: Vec<&str>) -> Self {
         let pools = addresses.into_iter().map(|address| replica.peers.in_other_cluster(address)).collect();
         // The member first waits that long for its leader.
         Self { id, pools, preferred: AtomicUsize::new(0), timeout: replica.request_timeout() * 2 }
@@ -67,8 +69,13 @@ impl Remote {
         self.call(Request::Join(map), self.timeout).await
     }
 
-    pub(super) async fn describe(&self) -> Result<Ownership, ShardError> {
-        self.call(Request::Describe(self.id), self.timeout).await
+    /// The committed record of whichever shard is there, and the ID of its Raft group.
+    pub(super) async fn identify(&self) -> Result<(Ownership, String), ShardError> {
+        self.call(Request::Identify, self.timeout).await
+    }
+
+    pub(super) async fn exchange(&self, map: SlotMap, timeout: Duration) -> Result<SlotMap, ShardError> {
+        self.call(Request::Exchange(self.id, map), timeout).await
     }
 
     async fn call<T: DeserializeOwned>(&self, request: Request, timeout: Duration) -> Result<T, ShardError> {
@@ -96,5 +103,31 @@ impl Group for Remote {
 
     fn digest(&self, comparison: Comparison, at: Progress) -> Boxed<'_, Result<Digest, ShardError>> {
         Box::pin(self.call(Request::Digest(self.id, comparison, at), DIGEST_TIMEOUT))
+    }
+}
+
+pub(super) fn addresses_of(shard: &Shard) -> Vec<&str> {
+    shard.members.iter().map(|member| &*member.raft).collect()
+}
+
+/// Sends a request to the proxy of another shard's member.
+pub(crate) async fn ask(
+    replica: &Replica,
+    shard: ShardId,
+    member: NodeId,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Bytes, Unanswered> {
+    let record = replica.adapter.ownership().ok_or(Unanswered::NotSent)?;
+    let mut members = record.map.shards.get(&shard).into_iter().flat_map(|shard| &shard.members);
+    let address = &members.find(|known| known.id == member).ok_or(Unanswered::NotSent)?.raft;
+    let body = Bytes::from(wire::encode(&Request::Proxy(shard, question)));
+    match replica.peers.in_other_cluster(address).call(path::SHARD, body, Instant::now() + timeout).await {
+        Ok(answer) => {
+            let answer: Result<Bytes, ShardError> = wire::decode(&answer).map_err(|_| Unanswered::Unknown)?;
+            answer.map_err(|_| Unanswered::NotSent)
+        }
+        Err(CallError::NotSent { .. }) => Err(Unanswered::NotSent),
+        Err(_) => Err(Unanswered::Unknown),
     }
 }

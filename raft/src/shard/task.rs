@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use adapter::command::shard::{Limits, SourceStep, Step};
 use adapter::shard::{Ownership, ShardId, Stage, State};
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::remote::Remote;
@@ -16,7 +17,7 @@ use crate::time::aligned_tick::beat;
 
 /// How often a node looks for a move to drive.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-/// How often a leader asks the other shards for their maps.
+/// How often a leader exchanges maps with the other shards, unless its own entry has changed.
 const MAP_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a failure. It is short, because the slots may be unavailable meanwhile.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -34,12 +35,13 @@ fn led(replica: &Replica) -> Option<Arc<Ownership>> {
 }
 
 async fn drive_moves(replica: &Replica) {
-    let mut mover = Mover::new(replica, &replica.machine.read_views, Limits::default());
+    let limits = Limits::for_appends_of(replica.config.load().raft.max_append_bytes);
+    let mut mover = Mover::new(replica, &replica.machine.read_views, limits);
     let (mut target, mut advanced, mut reported) = (None, Instant::now(), None);
     loop {
         let record = led(replica);
         let outcome = match record.as_deref().map(|record| (record, &record.state)) {
-            Some((record, State::Sending(terms, _))) => {
+            Some((record, State::Sending(terms, _))) if record.is_claimed_by(&replica.cluster_id) => {
                 mover.advance(record, Remote::refresh(&mut target, replica, &record.map, terms.target)).await
             }
             Some((_, State::Purging(_))) => replica.step(Step::Purge).await.map(drop),
@@ -74,29 +76,41 @@ async fn cancel(replica: &Replica, cause: &ShardError) {
 }
 
 async fn exchange_maps(replica: &Replica) {
-    let mut others: BTreeMap<ShardId, Option<Remote>> = BTreeMap::new();
+    let (mut others, mut exchanged) = (BTreeMap::<ShardId, Option<Remote>>::new(), Instant::now());
     loop {
-        beat(MAP_INTERVAL).await;
-        let Some(record) = led(replica) else {
-            others.clear();
+        let record = local::record(replica);
+        beat(if record.is_some() { IDLE_INTERVAL } else { MAP_INTERVAL }).await;
+        let is_due = exchanged.elapsed() >= MAP_INTERVAL;
+        if is_due {
+            exchanged = Instant::now();
+            let members =
+                || record.iter().flat_map(|record| record.others()).flat_map(|(_, shard)| &shard.members);
+            replica.peers.retain_foreign(|address| members().any(|member| member.raft == address));
+        }
+        let Some(record) = led(replica).filter(|record| record.is_claimed_by(&replica.cluster_id)) else {
             continue;
         };
-        let mut map = record.map.clone();
-        let version = record.own().map_or(0, |own| own.version);
+        let (mut map, version) = (record.map.clone(), record.own().map_or(0, |own| own.version));
         if record.own() != Some(&local::describe(replica, version)) {
+            // The entry is committed before it is told, so that a deposed leader tells nothing.
             map.shards.insert(record.id, local::describe(replica, version + 1));
+            let Ok(learned) = local::learn(replica, &record, &map).await else { continue };
+            map = learned;
+        } else if !is_due {
+            continue;
         }
-        for id in record.map.shards.keys().filter(|id| **id != record.id) {
-            match Remote::refresh(others.entry(*id).or_default(), replica, &record.map, *id).describe().await
-            {
-                Ok(other) if other.map.founder == map.founder => map.merge(&other.map, record.id),
-                Ok(_) => tracing::debug!(shard = id, "a shard belongs to another cluster"),
-                Err(error) => tracing::debug!(shard = id, %error, "a shard has not sent its map"),
+        others = record.others().map(|(id, _)| (id, others.remove(&id).flatten())).collect();
+        let exchanges = others.iter_mut().map(|(id, known)| {
+            Remote::refresh(known, replica, &record.map, *id).exchange(map.clone(), MAP_INTERVAL)
+        });
+        for told in join_all(exchanges).await {
+            match told {
+                Ok(told) if told.founder == map.founder => map.merge(&told, record.id),
+                Ok(_) => tracing::debug!("a shard belongs to another cluster"),
+                Err(error) => tracing::debug!(%error, "a shard has not sent its map"),
             }
         }
-        if map != record.map
-            && let Err(error) = replica.step(Step::Learn(map)).await
-        {
+        if let Err(error) = local::learn(replica, &record, &map).await {
             tracing::debug!(%error, "the map of the shards is not updated yet");
         }
     }

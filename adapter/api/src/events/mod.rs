@@ -50,6 +50,8 @@ pub enum Event {
     By(Writer),
     /// ACL users or their permissions have changed. Always delivered.
     Users,
+    /// The [ownership record](crate::shard::Ownership) has changed. Always delivered.
+    Slots,
     /// A connection with client tracking has read keys.
     Read {
         /// The connection ID.
@@ -392,6 +394,11 @@ impl EventBuffer {
     /// Records a change of the ACL users.
     pub fn users_changed(&mut self) {
         self.events.push(Event::Users);
+    }
+
+    /// Records a change of the ownership record.
+    pub fn slots_changed(&mut self) {
+        self.events.push(Event::Slots);
     }
 
     /// Records a message published by a transaction or a script.

@@ -13,6 +13,7 @@
 use std::cell::{Cell, Ref, RefCell};
 use std::sync::Arc;
 
+use super::Bug;
 use super::{Ownership, Stage, State};
 use crate::error::{Outcome, Stop};
 
@@ -28,6 +29,11 @@ pub const MOVING: Stop = Stop::text(MOVING_TEXT);
 /// Whether an error is one of the gate's. The command, script or transaction has then changed nothing.
 pub fn is_refusal(error: &str) -> bool {
     error.starts_with("MOVED ") || [CROSS_SLOT_TEXT, MOVING_TEXT, FOREIGN_KEY_TEXT].contains(&error)
+}
+
+/// Whether an error is [`MOVING`].
+pub fn is_moving(stop: &Stop) -> bool {
+    matches!(stop, Stop::Error(text) if text == MOVING_TEXT)
 }
 
 /// The keys that the running command may use.
@@ -49,6 +55,8 @@ pub struct Gate {
     is_throttled: bool,
     slot: Cell<Option<u16>>,
     reach: Cell<Reach>,
+    /// The running command loads the data of another server.
+    is_loading: Cell<bool>,
     units: Cell<u64>,
 }
 
@@ -61,6 +69,7 @@ impl Gate {
             is_throttled,
             slot: Cell::new(None),
             reach: Cell::new(Reach::OneSlot),
+            is_loading: Cell::new(false),
             units: Cell::new(0),
         }
     }
@@ -84,7 +93,19 @@ impl Gate {
     pub fn begin_unit(&self) {
         self.slot.set(None);
         self.reach.set(Reach::OneSlot);
+        self.is_loading.set(false);
         self.units.update(|units| units + 1);
+    }
+
+    /// Lets the rest of the running command use all own slots, because it carries the commands of another server.
+    pub fn begin_loading(&self) {
+        self.is_loading.set(true);
+        self.reach.set(Reach::OwnSlots);
+    }
+
+    /// Whether the running command has [begun to load](Self::begin_loading).
+    pub fn is_loading(&self) -> bool {
+        self.is_loading.get()
     }
 
     /// How many commands and transactions have begun.
@@ -105,7 +126,8 @@ impl Gate {
     /// Fails unless the running command may read a slot or, with `writes`, change it.
     pub fn enter(&self, slot: u16, writes: bool) -> Outcome<()> {
         let (ownership, reach) = (self.ownership(), self.reach.get());
-        if reach == Reach::Everything || !ownership.is_enabled {
+        let is_skipped = Bug::GateOnlyAtProposal.is_planted() && self.index != 0;
+        if reach == Reach::Everything || !ownership.is_enabled || is_skipped {
             return Ok(());
         }
         if reach == Reach::OneSlot {

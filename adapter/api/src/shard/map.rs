@@ -1,6 +1,6 @@
 //! The owner of every slot. For the slots of other shards it is only a routing hint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,8 @@ pub struct SlotMap {
     pub founder: ShardId,
     /// The shards, including those without slots.
     pub shards: BTreeMap<ShardId, Shard>,
+    /// The shards that have been removed. Only such a shard's own map still has its entry.
+    pub removed: BTreeSet<ShardId>,
     /// The first slot of each run with the same owner, ascending from 0.
     runs: Vec<(u16, Owner)>,
 }
@@ -52,7 +54,8 @@ pub struct SlotMap {
 impl SlotMap {
     /// The map of a single shard.
     pub fn new(id: ShardId, shard: Shard) -> Self {
-        Self { founder: id, shards: [(id, shard)].into(), runs: vec![(0, Owner { epoch: 1, shard: id })] }
+        let runs = vec![(0, Owner { epoch: 1, shard: id })];
+        Self { founder: id, shards: [(id, shard)].into(), removed: BTreeSet::new(), runs }
     }
 
     /// The shard that owns a slot.
@@ -84,12 +87,25 @@ impl SlotMap {
         self.rewrite(|slot, owner| if slots.contains(slot) { Owner { epoch, shard } } else { owner });
     }
 
+    /// Gives each slot the owner and the epoch that `decide` returns for it.
+    pub fn assign_each(&mut self, mut decide: impl FnMut(u16) -> (ShardId, u64)) {
+        self.rewrite(|slot, _| {
+            let (shard, epoch) = decide(slot);
+            Owner { epoch, shard }
+        });
+    }
+
     /// Takes what is newer in another shard's map. The shard `own` neither gains nor loses a slot by that.
     pub fn merge(&mut self, other: &Self, own: ShardId) {
         for (id, shard) in &other.shards {
             if self.shards.get(id).is_none_or(|known| known.version < shard.version) {
                 self.shards.insert(*id, shard.clone());
             }
+        }
+        self.removed.extend(&other.removed);
+        self.shards.retain(|id, _| *id == own || !self.removed.contains(id));
+        if self.runs == other.runs {
+            return;
         }
         self.rewrite(|slot, known| {
             let told = other.entry(slot);
@@ -102,7 +118,7 @@ impl SlotMap {
         self.runs[..after].last().map_or_else(Owner::default, |(_, owner)| *owner)
     }
 
-    fn rewrite(&mut self, change: impl Fn(u16, Owner) -> Owner) {
+    fn rewrite(&mut self, mut change: impl FnMut(u16, Owner) -> Owner) {
         let mut runs: Vec<_> = (0..SLOTS).map(|slot| (slot, change(slot, self.entry(slot)))).collect();
         runs.dedup_by_key(|(_, owner)| *owner);
         runs.shrink_to_fit();

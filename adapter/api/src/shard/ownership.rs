@@ -186,6 +186,38 @@ impl Ownership {
         self.map.shards.get(&self.id)
     }
 
+    /// The slots of this shard.
+    pub fn slots(&self) -> Slots {
+        self.map.slots_of(self.id)
+    }
+
+    /// The other shards.
+    pub fn others(&self) -> impl Iterator<Item = (ShardId, &Shard)> {
+        self.map.shards.iter().map(|(id, shard)| (*id, shard)).filter(|(id, _)| *id != self.id)
+    }
+
+    /// Whether this shard has been removed. It then only redirects.
+    pub fn is_removed(&self) -> bool {
+        self.map.removed.contains(&self.id)
+    }
+
+    /// Whether the Raft group with this ID may serve the shard's slots. One that was restored or recovered has another ID,
+    /// and may have missed a release. A group that the others have replaced or given up may not either.
+    pub fn is_claimed_by(&self, cluster_id: &str) -> bool {
+        self.own().is_some_and(|own| own.cluster_id == cluster_id)
+            && (!self.is_removed() || self.slots().is_empty())
+    }
+
+    /// Whether the storage may have keys in the slots of other shards. After a claim, they are not counted.
+    pub fn hides_keys(&self) -> bool {
+        !self.hidden.is_empty() || matches!(self.state, State::Purging(_))
+    }
+
+    /// Whether a key of the shared state is the record.
+    pub fn is_key(database: u8, key: &[u8]) -> bool {
+        database == SHARED_STATE && key == KEY
+    }
+
     /// The stage of the current or the last move from this shard, if it has this ID.
     pub fn stage_of(&self, id: MoveId) -> Option<&Stage> {
         match (&self.state, &self.last_sent) {
@@ -226,6 +258,7 @@ impl Ownership {
             None => Ok(()),
         });
         keyspace.select(selected);
+        keyspace.gathered().slots_changed();
         stored.map(|()| keyspace.note_ownership(record.map(Arc::new)))
     }
 

@@ -40,6 +40,11 @@ impl Slots {
         self.ranges.get(at).is_some_and(|(first, _)| *first <= slot)
     }
 
+    /// Whether the set has no slot.
+    pub fn is_empty(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
     /// The ranges, in ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = RangeInclusive<u16>> {
         self.ranges.iter().map(|(first, last)| *first..=*last)

@@ -11,6 +11,7 @@ use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{
     Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, STREAM_END, ScoreStart, is_stream_entry,
 };
+use crate::shard::{Bug, Ownership};
 
 /// Strings are read in chunks of this many bytes.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -21,6 +22,9 @@ pub fn walk(keyspace: &dyn Keyspace, sink: &mut dyn ContentSink) -> Result<(), S
     let selected = keyspace.selected();
     let (mut failed, mut current) = (Ok(()), 0);
     let visited = keyspace.visit_content(&mut |database, key, meta| {
+        if Bug::SnapshotWithoutRecord.is_planted() && Ownership::is_key(database, key) {
+            return Flow::Continue(());
+        }
         keyspace.select(database);
         let begun = if database == current { Ok(()) } else { sink.put(Item::Database(database)) };
         current = database;

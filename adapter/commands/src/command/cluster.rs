@@ -28,6 +28,8 @@ const PER_NODE: &str = "O(N) where N is the total number of Cluster nodes";
 
 /// The subcommands of `CLUSTER`.
 static CLUSTER: &[Spec] = &[
+    Spec::front("cancelslotmigrations", 2, Group::Cluster, CHANGE)
+        .doc("9.0.0", "Cancels the move of slots from this shard."),
     Spec::front("count-failure-reports", 3, Group::Cluster, ADMIN)
         .doc("3.0.0", "Returns the number of active failure reports active for a node.")
         .costs("O(N) where N is the number of failure reports")
@@ -47,6 +49,8 @@ static CLUSTER: &[Spec] = &[
         .costs("O(N) where N is the number of requested keys")
         .syntax("slot count")
         .tips("nondeterministic_output"),
+    Spec::front("getslotmigrations", 2, Group::Cluster, CHANGE)
+        .doc("9.0.0", "Returns the current and the last move of slots."),
     Spec::help(Group::Cluster, "5.0.0"),
     Spec::front("info", 2, Group::Cluster, STALE)
         .doc("3.0.0", "Returns information about the state of a node.")
@@ -63,6 +67,10 @@ static CLUSTER: &[Spec] = &[
         .doc("3.0.0", "Forces a node to handshake with another node.")
         .syntax("ip port [cluster-bus-port:integer@4.0.0]")
         .history(&[("4.0.0", "Added the optional `cluster_bus_port` argument.")]),
+    Spec::front("migrateslots", -4, Group::Cluster, CHANGE)
+        .doc("9.0.0", "Begins to move slots of this shard to that of another node.")
+        .costs("O(N) where N is the number of keys")
+        .syntax("SLOTSRANGE range(start-slot:integer end-slot:integer)... NODE node-id"),
     Spec::front("myid", 2, Group::Cluster, STALE).doc("3.0.0", "Returns the ID of a node."),
     Spec::front("myshardid", 2, Group::Cluster, STALE)
         .doc("7.2.0", "Returns the shard ID of a node.")

@@ -5,10 +5,12 @@
 //! whose reply exceeds the memory that this node has reserved, after it has been rolled back. Whatever follows a
 //! deferred command in its pipeline is deferred too, and so is what follows a blocking command that has found nothing.
 //! A long read in a pipeline is *declined*: its client's node runs it outside the log, and then proposes the rest.
+//! A command whose slot is changing owner is *held*: deferred until the move has advanced.
 
 use adapter_api::batch::Commands;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::shard::is_moving;
 use adapter_api::usage::{self, Usage};
 use adapter_api::{Reply, version};
 
@@ -17,6 +19,11 @@ use super::{Handler, ReadBudget, Spec, attribution, blocking, legacy, resolve, s
 
 /// The reply to a deferred command. No command or script can return it.
 pub const DEFERRED: Reply = Reply::Push(Vec::new());
+
+/// The reply to a held command or transaction. No command or script can return it.
+pub fn held() -> Reply {
+    Reply::Push(vec![Reply::NullArray])
+}
 
 /// Whether this is the reply to a declined read. No command or script can return it.
 pub fn is_declined(reply: &Reply) -> bool {
@@ -37,7 +44,7 @@ impl Deferral {
     pub fn of(replies: &[Reply]) -> Option<Self> {
         replies.iter().enumerate().find_map(|(answered, reply)| match reply {
             Reply::Push(items) => match items[..] {
-                [] => Some(Self { answered, reply_bytes: None }),
+                [] | [Reply::NullArray] => Some(Self { answered, reply_bytes: None }),
                 [Reply::Integer(bytes)] => Some(Self { answered, reply_bytes: Some(bytes.unsigned_abs()) }),
                 _ => None,
             },
@@ -111,6 +118,8 @@ pub(super) struct EntryBudget {
     is_deferring: bool,
     /// The running command is a read that is declined if it exceeds its limits.
     may_decline: bool,
+    /// The running command can be deferred, and runs on every node.
+    may_hold: bool,
 }
 
 impl EntryBudget {
@@ -160,12 +169,14 @@ impl EntryBudget {
         }
         // A read whose reply can defer later commands, or roll back a transaction, must run on every node.
         let is_counted = is_transaction || self.is_pipelined(commands);
+        self.may_hold = false;
         if self.is_deferring {
             Turn::Deferred
         } else if read.is_some_and(|spec| !is_counted || scripting::is_reading_run(spec.name)) {
             self.optional.metered.get_or_insert_with(|| Budget::new(limits));
             Turn::Optional(&mut self.optional)
         } else {
+            self.may_hold = scope.is_some_and(|scope| scope.is_deferrable);
             Turn::Required(&mut self.required)
         }
     }
@@ -176,13 +187,17 @@ impl EntryBudget {
             && commands.scope().is_some_and(|scope| scope.is_deferrable && !scope.is_transaction)
     }
 
-    /// Defers the rest of the pipeline if the last command's client now blocks, or if that command is a read to decline.
+    /// Defers the rest of the pipeline if the last command's client now blocks, or if that command is declined or held.
     #[inline]
     pub(super) fn review(&mut self, commands: &Commands<'_>, args: &[&[u8]], reply: &mut Outcome<Reply>) {
         match reply {
             Ok(Reply::Null | Reply::NullArray) if !self.may_decline && self.is_pipelined(commands) => {
                 let args = attribution::called(args);
                 self.is_deferring |= resolve(args).is_ok_and(|spec| blocking::waits(spec, args));
+            }
+            // A later command of a transaction is held by the refusal of the whole.
+            Err(stop) if self.may_hold && is_moving(stop) && commands.earlier_in_transaction() <= Some(0) => {
+                (*reply, self.is_deferring) = (Ok(held()), true);
             }
             Err(stop) if self.may_decline && usage::is_exceeded(stop) => {
                 // A reply that only lacks reserved memory gets another attempt.
@@ -199,6 +214,10 @@ impl EntryBudget {
     /// a push, which no command or script can return.
     pub(super) fn take_refusal(&mut self) -> Option<Reply> {
         let error = self.required.take_refusal();
+        if self.may_hold && error.as_ref().is_some_and(is_moving) {
+            self.is_deferring = true;
+            return Some(held());
+        }
         let shortage = self.required.metered.as_ref()?.replies.shortage().filter(|_| !self.is_deferring);
         self.is_deferring |= shortage.is_some();
         Some(Reply::Push(vec![shortage.map(Reply::count).or(error.map(Reply::from))?]))

@@ -68,7 +68,7 @@ use std::ptr;
 use std::sync::LazyLock;
 
 pub use dry_run::dry_run;
-pub use entry_budget::{DEFERRED, Deferral, is_declined, may_have_large_reply, may_reply_at_length};
+pub use entry_budget::{DEFERRED, Deferral, held, is_declined, may_have_large_reply, may_reply_at_length};
 pub use in_batch::{apply_batch, run_batch};
 pub use legacy::version_of;
 pub use spec::{Flags, Group, Handler, Keys, Spec};

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use adapter_api::shard::Slots;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::arg::is;
+use super::slot;
 use super::{Spec, glob, scripting};
 
 /// Why a command cannot be narrowed to a selection.
@@ -22,6 +24,9 @@ pub struct Selection {
     pub databases: BTreeMap<u8, u8>,
     /// Whether keys of unsupported types are left out, instead of being an error.
     pub skips_unsupported: bool,
+    /// On one of several shards, its slots. They are not stored here, and cannot change during a copy.
+    #[serde(skip)]
+    pub slots: Option<Slots>,
 }
 
 impl Selection {
@@ -30,10 +35,12 @@ impl Selection {
         !self.included.is_empty() || !self.excluded.is_empty()
     }
 
-    /// Whether the patterns select a key.
+    /// Whether the patterns and the slots select a key.
     pub fn selects(&self, key: &[u8]) -> bool {
         let matches = |pattern: &Vec<u8>| pattern == b"*" || glob::matches(pattern, key);
-        (self.included.is_empty() || self.included.iter().any(matches)) && !self.excluded.iter().any(matches)
+        (self.included.is_empty() || self.included.iter().any(matches))
+            && !self.excluded.iter().any(matches)
+            && self.slots.as_ref().is_none_or(|slots| slots.contains(slot::of(key)))
     }
 
     /// Where the keys of a database go.
@@ -63,6 +70,7 @@ impl Selection {
             "del" | "unlink" => 1,
             // Only a successful `MSETNX` is replicated.
             "mset" | "msetnx" => 2,
+            _ if self.slots.is_some() && !self.has_patterns() => return Err("uses keys of several shards"),
             _ => return Err("uses both selected and other keys"),
         };
         let kept = selected.into_iter().flat_map(|at| args[at..].iter().take(width));

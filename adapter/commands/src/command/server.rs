@@ -20,6 +20,7 @@ const MANAGE: Flags = INSPECT.or(Flags::ADMIN).or(Flags::DANGEROUS);
 /// Subcommands about the command table.
 const TABLE: Flags = Flags::LOADING.or(Flags::STALE);
 
+const SHARDS_COST: &str = "O(N) where N is the number of shards";
 const DATA_COST: &str = "O(N) where N is the size of the data";
 
 /// The commands of this group.
@@ -196,13 +197,20 @@ static SHARD: &[Spec] = &[
     cluster("cancel", 2, "O(1)", "Cancels the move of slots from this shard."),
     cluster("check", 3, "O(1)", "Finds the commands of this node's clients that a shard would refuse.")
         .syntax("action(START | STOP)"),
+    cluster("claim", -2, SHARDS_COST, "Lets a restored shard serve the slots that no other shard has.")
+        .syntax("[AT address]... [WITHOUT shard-id]... [FORCE]"),
     cluster("disable", 2, "O(1)", "Makes the only shard an ordinary cluster again."),
     cluster("enable", 2, "O(1)", "Makes the cluster the first shard, with all slots."),
     Spec::help(Group::Cluster, "7.2.0"),
-    cluster("move", 4, "O(1)", "Begins to move slots of this shard to another one.").syntax("slots shard-id"),
-    Spec::front("status", 2, Group::Cluster, INSPECT)
+    cluster("move", 4, DATA_COST, "Begins to move slots of this shard to another one.")
+        .syntax("slots shard-id"),
+    cluster("remove", 3, "O(1)", "Removes a shard that has no slots.").syntax("shard-id"),
+    cluster("sizes", 2, DATA_COST, "Returns the keys and bytes in each slot of this shard as JSON."),
+    Spec::front("status", -2, Group::Cluster, INSPECT)
         .doc("7.2.0", "Returns the shards, their slots and this shard's move as JSON.")
-        .costs("O(N) where N is the number of shards"),
+        .costs(SHARDS_COST)
+        .syntax("[FULL]"),
+    cluster("sync", 2, SHARDS_COST, "Copies this shard's users, functions and settings to the others."),
 ];
 
 /// `RAFT.SNAPSHOT`.

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-use adapter_api::effects::{Effects, Encoded, is_visible, unix_ms};
+use adapter_api::effects::{Effects, Encoded, unix_ms};
 use adapter_api::error::Outcome;
 use adapter_api::snapshot::{Item, SnapshotReader};
 use adapter_commands::command::generic::rdb::stream_commands::StreamCommands;
@@ -71,7 +71,7 @@ impl Plan {
             match (item, &place) {
                 (Item::Database(number), _) => database = number,
                 (Item::Key { head, key }, _) => {
-                    let is_exported = is_visible(database, key) && is_live(head.deadline, now_ms);
+                    let is_exported = self.includes(database, key) && is_live(head.deadline, now_ms);
                     place = is_exported.then(|| (database, key.to_vec()));
                 }
                 (_, Some(place)) => each(&mut commands, place, item)?,

@@ -7,10 +7,11 @@
 
 use std::io::{self, Read, Write};
 
-use adapter_api::effects::{is_visible, unix_ms};
+use adapter_api::effects::unix_ms;
 use adapter_api::keyspace::following::{self, Following};
 use adapter_api::keyspace::{CLOCK_OFFSET, Kind, SHARED_STATE};
 use adapter_api::reserved::ADOPTION;
+use adapter_api::shard::Ownership;
 use adapter_api::snapshot::{Item, KeyHead, SnapshotReader};
 use adapter_commands::command::generic::rdb::crc64;
 use adapter_commands::command::generic::rdb::writer::{put_length, put_string, put_time};
@@ -83,6 +84,13 @@ impl<'a> Pass<'a> {
                     }
                     continue;
                 }
+                Item::Scored(record, _) if Ownership::is_key(database, &key) => {
+                    let record = Ownership::decode(record)?;
+                    let is_part = record.is_enabled && record.others().next().is_some();
+                    self.found.summary.slots = is_part.then(|| record.slots().to_string());
+                    self.found.owned = record.hides_keys().then(|| record.slots());
+                    continue;
+                }
                 Item::End(_) => break,
                 // The content of a key that is left out.
                 _ => continue,
@@ -92,7 +100,7 @@ impl<'a> Pass<'a> {
                 return Err(Error::Loading);
             } else if library_name(database, &key).is_some() {
                 self.library(&mut reader)?;
-            } else if is_wanted && is_visible(database, &key) {
+            } else if is_wanted && self.plan.includes(database, &key) {
                 self.key(&mut reader, (database, &key), &head)?;
             }
         }

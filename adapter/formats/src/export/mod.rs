@@ -13,10 +13,13 @@ mod value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 
+use adapter_api::effects::is_visible;
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::keyspace::Kind;
+use adapter_api::shard::Slots;
 use adapter_api::snapshot::Header;
 pub use adapter_commands::command::generic::rdb::stream_encoder::StreamFormat;
+use adapter_commands::command::slot;
 use file::Pass;
 use value::Shape;
 
@@ -189,6 +192,9 @@ pub struct Summary {
     pub version_specific_streams: u64,
     /// The streams that lose idempotent ids, their settings or the release of entries.
     pub incomplete_streams: u64,
+    /// The slots that the file has, if it comes from one of several shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slots: Option<String>,
 }
 
 /// The result of the first pass.
@@ -208,6 +214,8 @@ pub struct Plan {
     stream_format: StreamFormat,
     /// The database and the name of the first stream that needs each format.
     needed: BTreeMap<StreamFormat, (u8, Vec<u8>)>,
+    /// The slots of a shard that also stores keys of others.
+    owned: Option<Slots>,
 }
 
 impl Plan {
@@ -237,6 +245,16 @@ impl Plan {
         self.needed.last_key_value().map_or(StreamFormat::Redis70, |(format, _)| *format)
     }
 
+    /// Whether a new plan counts keys that are not the shard's own, so that it must be [revised](Self::revise).
+    pub fn has_hidden_keys(&self) -> bool {
+        self.owned.is_some()
+    }
+
+    /// Whether a key belongs to the clients of this cluster or shard.
+    fn includes(&self, database: u8, key: &[u8]) -> bool {
+        is_visible(database, key) && self.owned.as_ref().is_none_or(|slots| slots.contains(slot::of(key)))
+    }
+
     /// Fails if a stream needs a newer format than the server of this name loads.
     pub fn check_streams(&self, target: &'static str, newest: StreamFormat) -> Result<(), Error> {
         match self.needed.last_key_value() {
@@ -256,8 +274,12 @@ impl Plan {
         defers_streams: bool,
     ) -> Result<Self, Error> {
         let deferred = if defers_streams { self.specific } else { Keys::new() };
-        let empty =
-            Self { deferred, stream_format, ..Self::empty(self.target, self.scope, self.back_lengths) };
+        let empty = Self {
+            deferred,
+            stream_format,
+            owned: self.owned,
+            ..Self::empty(self.target, self.scope, self.back_lengths)
+        };
         let found = Pass::new(&empty, None).run(snapshot)?;
         Ok(Self { deferred: empty.deferred, stream_format, ..found })
     }
@@ -276,6 +298,7 @@ impl Plan {
             deferred,
             stream_format,
             needed,
+            owned: None,
         }
     }
 

@@ -5,7 +5,10 @@ use serde_json::json;
 
 use super::super::failure::Failure;
 use super::call::{Call, plain};
+use super::shard::shards::Shards;
+use crate::cli::client::Client;
 use crate::cli::flags::{operand, option, switch};
+use crate::resp::client::Value;
 
 /// The permissions of an application user: everything except administrative and dangerous commands. Redis classes INFO,
 /// KEYS, ROLE and SORT as such, but applications and client libraries need them.
@@ -85,8 +88,8 @@ pub(super) fn run(call: &Call<'_>, args: &ArgMatches) -> Result<(), Failure> {
     match what {
         "add" => add(&call, name()),
         "remove" => {
-            let mut client = call.client()?;
-            if plain(&client.call(&["ACL", "DELUSER", name()])?) == 0 {
+            let replies = on_all_shards(&call, &mut call.client()?, &["ACL", "DELUSER", name()])?;
+            if replies.iter().all(|reply| plain(reply) == 0) {
                 return Err(Failure::Failed(format!("there is no user {}", name())));
             }
             call.show(&format!("the user {} was removed", name()), json!({ "removed": name() }))
@@ -98,6 +101,16 @@ pub(super) fn run(call: &Call<'_>, args: &ArgMatches) -> Result<(), Failure> {
             call.show(&lines.join("\n"), json!({ "users": lines }))
         }
     }
+}
+
+/// Changes the users of every shard that answers, and fails if one does not.
+fn on_all_shards(call: &Call<'_>, client: &mut Client, command: &[&str]) -> Result<Vec<Value>, Failure> {
+    let mut shards = Shards::others(call)?;
+    let own = client.call(command)?;
+    let others = Vec::from_iter(shards.ids().iter().map(|id| shards.ask(id, command)));
+    let advice = "Its users are unchanged: once it answers, run `ctl shard sync` here";
+    let replies: Result<_, _> = std::iter::once(Ok(own)).chain(others).collect();
+    replies.map_err(|error| Failure::Failed(format!("{error}. {advice}")))
 }
 
 fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
@@ -123,7 +136,7 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     };
     let mut rules = vec!["ACL", "SETUSER", name, "reset", "on", &hidden];
     rules.extend(keys.iter().map(String::as_str).chain(rights));
-    client.call(&rules)?;
+    on_all_shards(call, &mut client, &rules)?;
     let everybody = plain(&client.call(&["ACL", "LIST"])?);
     let is_open = |line: &str| line.starts_with("user default on nopass ");
     if everybody.as_array().into_iter().flatten().filter_map(|line| line.as_str()).any(is_open) {

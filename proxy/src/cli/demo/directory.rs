@@ -50,17 +50,28 @@ impl Directory {
         &self.path
     }
 
-    /// Returns the node count and backend: those of the existing cluster, or else the requested ones.
-    pub(super) fn shape(&self, nodes: Option<u16>, backend: Option<&str>) -> Result<(u16, String), Failure> {
+    /// Returns the nodes per shard, the shards and the backend: those of the existing cluster, or else the requested ones.
+    pub(super) fn shape(
+        &self,
+        nodes: Option<u16>,
+        shards: Option<u16>,
+        backend: Option<&str>,
+    ) -> Result<(u16, u16, String), Failure> {
         let earlier = self.earlier()?;
         let Some(first) = earlier.first() else {
-            return Ok((
-                nodes.unwrap_or(NODES),
-                backend.unwrap_or_else(|| conf::Storage::default().kind.name()).to_owned(),
-            ));
+            let backend = backend.unwrap_or_else(|| conf::Storage::default().kind.name());
+            return Ok((nodes.unwrap_or(NODES), shards.unwrap_or(1), backend.to_owned()));
         };
         let dir = self.path.display();
-        let count = u16::try_from(earlier.len()).unwrap_or(u16::MAX);
+        let size = |len: usize| u16::try_from(len).unwrap_or(u16::MAX).max(1);
+        let count = size(first.cluster.members.len().min(earlier.len()));
+        let groups = size(earlier.len()) / count;
+        if let Some(shards) = shards.filter(|shards| *shards != groups) {
+            return Err(Failure::Usage(format!(
+                "{dir} holds {groups} shards, which --shards {shards} does not change: leave it out, or give another \
+                 directory with --dir"
+            )));
+        }
         if let Some(nodes) = nodes.filter(|nodes| *nodes != count) {
             return Err(Failure::Usage(format!(
                 "{dir} holds a cluster of {count}, which --nodes {nodes} does not change: leave it out, \
@@ -83,7 +94,7 @@ impl Directory {
                 )));
             }
         }
-        Ok((count, kind.to_owned()))
+        Ok((count, groups, kind.to_owned()))
     }
 
     /// The configurations that an earlier demo has written.

@@ -4,7 +4,7 @@
 //! pass ([`survey`]) finds what is wrong with them. The second sends them in transactions ([`batch`]), each exactly once
 //! ([`sender`]), to a copy that no client sees until it is complete ([`staged`]). [`deadlines`] keeps keys from expiring
 //! while an AOF still refers to them. A dry run is a [`rehearsal`] of the second pass, which also precedes an
-//! [`overwrite`](mod@overwrite).
+//! [`overwrite`](mod@overwrite). Each shard of the cluster gets passes of its own.
 
 mod batch;
 mod connection;
@@ -38,6 +38,8 @@ use self::target::Target;
 use super::client::Login;
 use super::failure::Failure;
 use super::flags::{json, login, operand, option, switch, timeout};
+use super::target_shards;
+use crate::resp::client::Client;
 
 pub(super) fn command() -> Command {
     Command::new("import")
@@ -76,18 +78,16 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         max_expansion: args.get_one("max-expansion").copied().unwrap_or(1),
         tries_newer_rdb: args.get_flag("try-newer-rdb"),
     };
-    let source = Source::open(&paths, options)?;
-    let target = match args.get_one::<String>("to") {
-        Some(address) => Some(Target::inspect(connection::discover(address, Login::of(args)?, timeout)?)?),
-        None => None,
+    let mut source = Source::open(&paths, options)?;
+    let targets = match args.get_one::<String>("to") {
+        Some(address) => Target::all(address, &Login::of(args)?, timeout)?,
+        None => Vec::new(),
     };
     let overwrites = args.get_flag("overwrite");
-    match &target {
-        Some(target) if overwrites => target.check_writable()?,
-        Some(target) => Import::check(&target.cluster, false)?,
-        None => {}
+    for target in &targets {
+        if overwrites { target.check_writable() } else { Import::check(&target.cluster, false) }?;
     }
-    let survey = Survey::of(&source, &target.as_ref().map(|target| target.limits).unwrap_or_default())?;
+    let survey = Survey::of(&source, &targets.first().map(|target| target.limits).unwrap_or_default())?;
     if overwrites && survey.contents.aof_commands > 0 {
         return Err(Failure::Usage("--overwrite needs RDB files, without AOF commands".to_owned()));
     }
@@ -96,7 +96,14 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     warnings.extend(survey.contents.skipped.iter().map(|SkippedKey { database, key, reason }| {
         format!("skipping key \"{}\" of database {database}, which {reason}", key.escape_ascii())
     }));
-    warnings.extend(target.as_ref().and_then(|target| target.size_warning(survey.bytes)));
+    let mut own_surveys = Vec::new();
+    for target in &targets {
+        source.select_slots(target.slots.clone());
+        own_surveys.push(target.slots.is_some().then(|| Survey::of(&source, &target.limits)).transpose()?);
+    }
+    let parts =
+        Vec::from_iter(targets.iter().zip(own_surveys.iter().map(|own| own.as_ref().unwrap_or(&survey))));
+    warnings.extend(parts.iter().filter_map(|(target, survey)| target.size_warning(survey.bytes)));
     if survey.contents.matches == Some([0, 0]) {
         warnings.push("no key matches the patterns, so none is imported".to_owned());
     }
@@ -105,13 +112,21 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         eprintln!("Warning: {warning}.");
     }
     let is_dry = args.get_flag("dry-run");
-    if is_dry || overwrites {
-        rehearse(&source, &survey, target.as_ref(), overwrites)?;
+    if targets.is_empty() {
+        rehearse(&source, &survey, None, overwrites)?;
     }
-    let keys = match target.filter(|_| !is_dry) {
-        Some(target) if overwrites => Some(overwrite(&source, &target)?),
-        Some(target) => Some(import(&source, &survey, &target)?),
-        None => None,
+    for (target, survey) in parts.iter().filter(|_| is_dry || overwrites) {
+        source.select_slots(target.slots.clone());
+        rehearse(&source, survey, Some(target), overwrites)?;
+    }
+    let keys = if is_dry {
+        None
+    } else {
+        match overwrites {
+            true => targets.iter().try_for_each(|target| overwrite(&mut source, target))?,
+            false => import(&mut source, &parts)?,
+        }
+        Some(targets.iter().map(Target::keys).sum::<Result<u64, _>>()?)
     };
     let (contents, seconds) = (&survey.contents, started.elapsed().as_secs_f64());
     if is_json {
@@ -146,37 +161,52 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The second pass. Returns the number of keys that the cluster has afterwards.
-fn import(source: &Source, survey: &Survey, target: &Target) -> Result<u64, Failure> {
-    let (import, deferred) = (Import::begin(&target.cluster, false)?, &survey.deferred);
-    let sent = import.send(|sender| {
-        source.read("Importing", &mut |mut record| {
-            deferred.defer(&mut record.args);
-            sender.push(record.database, &source::borrowed(&record.args))
-        })?;
-        deferred.restore(&import, target.limits.databases, sender)
-    });
-    sent.and_then(|()| import.finish()).map_err(|why| {
+/// The second pass. No shard serves its copy until all have theirs.
+fn import(source: &mut Source, parts: &[(&Target, &Survey)]) -> Result<(), Failure> {
+    let imports = parts
+        .iter()
+        .map(|(target, _)| Import::begin(&target.cluster, false))
+        .collect::<Result<Vec<_>, _>>()?;
+    let copy = || {
+        // No slot moves from now on.
+        if let Some((first, _)) = parts.first().filter(|(first, _)| first.is_shard) {
+            let slots = Vec::from_iter(parts.iter().map(|(target, _)| target.slots.clone()));
+            target_shards::check_unchanged(&mut Client::new(first.cluster.clone()), &slots)?;
+        }
+        for (import, (target, Survey { deferred, .. })) in imports.iter().zip(parts) {
+            source.select_slots(target.slots.clone());
+            import.send(|sender| {
+                source.read("Importing", &mut |mut record| {
+                    deferred.defer(&mut record.args);
+                    sender.push(record.database, &source::borrowed(&record.args))
+                })?;
+                deferred.restore(import, target.limits.databases, sender)
+            })?;
+        }
+        imports.into_iter().try_for_each(Import::finish)
+    };
+    copy().map_err(|why| {
         Failure::Failed(format!(
             "{why}. The import is incomplete: the cluster answers LOADING until you repeat it, or send RAFT.IMPORT DISCARD"
         ))
-    })?;
-    target.keys()
+    })
 }
 
 /// Like [`import`], but replaces each key while clients go on, and leaves other keys and the function libraries alone.
-fn overwrite(source: &Source, target: &Target) -> Result<u64, Failure> {
+fn overwrite(source: &mut Source, target: &Target) -> Result<(), Failure> {
+    source.select_slots(target.slots.clone());
     let (writers, max_bytes) = (Writers::open(&target.cluster)?, target.limits.transaction_bytes);
     let sent = writers.send(|sender| {
         overwrite::read(source, "Importing", max_bytes, &mut |database, commands| {
-            sender.push_whole(database, commands)
+            sender.push_whole(database, commands)?;
+            if target.is_shard { sender.end_batch() } else { Ok(()) }
         })
     });
     sent.map_err(|why| {
         Failure::Failed(format!("{why}. Only some keys may have been replaced; repeat the import"))
     })?;
     writers.close();
-    target.keys()
+    Ok(())
 }
 
 /// Fails where [`import`] or [`overwrite()`] would.

@@ -94,7 +94,8 @@ impl<'s> Selector<'s> {
             return self.skip_unknown(database, &args).map(|()| None);
         }
         let merges = self.shards.len() > 1 || !self.selection.databases.is_empty();
-        let omits = self.selection.has_patterns() || !self.skipped.is_empty();
+        let omits =
+            self.selection.has_patterns() || self.selection.slots.is_some() || !self.skipped.is_empty();
         let target = self.selection.target(database);
         // The survey reports a malformed command.
         let Some(spec) = (merges || omits).then(|| command::resolve(&borrowed(&args)).ok()).flatten() else {

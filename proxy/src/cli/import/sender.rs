@@ -94,10 +94,15 @@ impl Sender<'_> {
         self.dispatch(full)
     }
 
+    /// Makes the next command begin another transaction.
+    pub(super) fn end_batch(&mut self) -> Result<(), Failure> {
+        let last = self.builder.finish();
+        self.dispatch(last)
+    }
+
     /// Waits until all commands are applied.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        let last = self.builder.finish();
-        self.dispatch(last)?;
+        self.end_batch()?;
         self.progress.wait(|state| state.unfinished.is_empty())
     }
 

@@ -10,6 +10,7 @@ use adapter::command::number::format_u64;
 use adapter::command::replicated;
 use adapter::command::selection::Selection;
 use adapter::keyspace::MAX_DATABASES;
+use adapter::shard::Slots;
 use adapter::{aof, rdb};
 use bytes::Bytes;
 use indicatif::ProgressBar;
@@ -103,6 +104,11 @@ impl Source {
             shards.extend(files::open(path, options.max_expansion)?);
         }
         Ok(Self { shards, options })
+    }
+
+    /// Makes later passes leave out the keys of other slots.
+    pub(super) fn select_slots(&mut self, slots: Option<Slots>) {
+        self.options.selection.slots = slots;
     }
 
     /// The size of all files.

@@ -1,13 +1,20 @@
 //! The cluster that receives the data, and its limits.
 
+use std::time::Duration;
+
 use adapter::command::arg::MAX_STRING;
+use adapter::command::slot;
 use adapter::keyspace::MAX_DATABASES;
+use adapter::shard::Slots;
 use adapter::usage::Usage;
 use conf::{ClusterConfig, options};
 use indicatif::HumanBytes;
 
 use super::super::failure::Failure;
+use super::connection::discover;
 use super::connection::{ask, unexpected};
+use crate::cli::client::Login;
+use crate::cli::target_shards::{self, TargetShard};
 use crate::resp::client::{Client, Endpoints, Value};
 
 /// The options that are read from the cluster.
@@ -43,13 +50,34 @@ impl Default for Limits {
 pub(super) struct Target {
     pub(super) cluster: Endpoints,
     pub(super) limits: Limits,
+    /// Whether it is a shard, whose transactions keep to one slot.
+    pub(super) is_shard: bool,
+    /// Its slots, if other shards have the rest.
+    pub(super) slots: Option<Slots>,
     /// `maxmemory`, if it is set.
     data_bytes: Option<u64>,
 }
 
 impl Target {
+    /// The cluster that has a node at this address, or each of its shards.
+    pub(super) fn all(address: &str, login: &Login, timeout: Duration) -> Result<Vec<Self>, Failure> {
+        let cluster = discover(address, login.clone(), timeout)?;
+        let shards = target_shards::of(&mut Client::new(cluster.clone()))?;
+        if shards.is_empty() {
+            return Ok(vec![Self::inspect(cluster)?]);
+        }
+        let inspect = |TargetShard { nodes, slots }| {
+            let mut found = Err(Failure::Failed("a shard has no address".to_owned()));
+            for node in nodes {
+                found = found.or_else(|_| discover(&node, login.clone(), timeout));
+            }
+            Ok(Self { is_shard: true, slots, ..Self::inspect(found?)? })
+        };
+        shards.into_iter().map(inspect).collect()
+    }
+
     /// Reads the cluster's limits. Those that the user lacks permission to read are assumed to have their defaults.
-    pub(super) fn inspect(cluster: Endpoints) -> Result<Self, Failure> {
+    fn inspect(cluster: Endpoints) -> Result<Self, Failure> {
         let mut client = Client::new(cluster.clone());
         let mut limits = Limits { databases: 1, ..Limits::default() };
         // Unlike CONFIG GET, this needs no administrative permission.
@@ -71,7 +99,13 @@ impl Target {
         limits.argument_bytes = theirs.max_bulk_bytes as u64;
         limits.transaction_bytes = theirs.query_buffer_bytes as u64;
         limits.command = Usage::new(theirs.command_memory, theirs.command_work, u64::MAX);
-        Ok(Self { cluster, limits, data_bytes: Some(theirs.max_data_bytes).filter(|bytes| *bytes > 0) })
+        Ok(Self {
+            cluster,
+            limits,
+            is_shard: false,
+            slots: None,
+            data_bytes: Some(theirs.max_data_bytes).filter(|bytes| *bytes > 0),
+        })
     }
 
     /// The number of keys in all databases.
@@ -85,7 +119,10 @@ impl Target {
 
     /// Fails if the cluster refuses writes, by deleting a key that does not exist.
     pub(super) fn check_writable(&self) -> Result<(), Failure> {
-        let missing = format!("import:{:032x}", rand::random::<u128>());
+        let is_own =
+            |key: &String| self.slots.as_ref().is_none_or(|slots| slots.contains(slot::of(key.as_bytes())));
+        let mut keys = std::iter::repeat_with(|| format!("import:{:032x}", rand::random::<u128>()));
+        let missing = keys.find(is_own).unwrap_or_default();
         ask(&mut Client::new(self.cluster.clone()), &[vec!["DEL".into(), missing.into()]]).map(drop)
     }
 

@@ -40,6 +40,14 @@ pub(super) struct Plan {
     pub(super) fence: Fence,
 }
 
+impl Plan {
+    /// The plan for this shard and another.
+    pub(super) fn and(self, other: &Self) -> Self {
+        let (is_resumed, erases) = (self.is_resumed && other.is_resumed, self.erases || other.erases);
+        Self { keys: self.keys + other.keys, is_resumed, erases, ..self }
+    }
+}
+
 #[derive(Default)]
 struct Report {
     failures: usize,
@@ -80,7 +88,10 @@ pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, 
     let uses_psync = migration.dialect.method == Method::Psync;
     let erases = !is_resumed && target_is_used(&mut report, migration, &target, args.get_flag("replace"))?;
     let is_cluster = migration.sources.is_cluster() || infos[0].text("redis_mode") == "cluster";
-    let hides_cluster = mode(&mut report, &mut migration.target, is_cluster, &target)?;
+    if migration.is_shard && !is_cluster {
+        report.warn("mode", "the target is sharded, so the applications need Redis Cluster clients");
+    }
+    let hides_cluster = !migration.is_shard && mode(&mut report, &mut migration.target, is_cluster, &target)?;
     memory(&report, &mut migration.target, &infos)?;
     extras(&mut report, migration)?;
     let counts =

@@ -32,7 +32,7 @@ pub(super) fn migration(
         server(target, format!("sources:1\r\nsource0:host={host},port={port},state=streaming,offset=0"));
     let (sources, selected) =
         (Sources::discover(source, &Kvrocks { bitfields: None }).unwrap(), Selected::new(Default::default()));
-    Migration { dialect: REDIS, sources, target, selected, timeout: TIMEOUT }
+    Migration { dialect: REDIS, sources, target, selected, is_shard: false, timeout: TIMEOUT }
 }
 
 fn server(mut script: impl FnMut(&str) -> Option<String> + Send + 'static, fields: String) -> Server {

@@ -46,6 +46,7 @@ use clap::{ArgAction, ArgMatches, Command, value_parser};
 use super::exposed;
 use super::failure::Failure;
 use super::flags::{file, login, option, switch};
+use super::target_shards::{self, TargetShard};
 use crate::resp::client::Login;
 use last_check::LastCheck;
 use server::Server;
@@ -116,13 +117,14 @@ pub(super) fn command() -> Command {
         .args(login())
 }
 
-/// The sources and the target of a migration. A clone has its own connections.
+/// The sources, and the target of a migration or one of its shards. A clone has its own connections.
 #[derive(Clone)]
 struct Migration {
     sources: Sources,
     dialect: dialect::Dialect,
     target: Server,
     selected: selected::Selected,
+    is_shard: bool,
     /// How long a server or a replication link may be unavailable.
     timeout: Duration,
 }
@@ -145,14 +147,18 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         .get_many::<OsString>("bitfields")
         .map(|all| all.cloned().map(OsString::into_encoded_bytes).collect());
     let mut sources = Sources::discover(seed, &kvrocks::Kvrocks { bitfields })?;
-    let mut migration = Migration {
-        dialect: dialect::Dialect::probe(&mut sources.servers[0])?,
-        sources,
-        target,
-        selected,
-        timeout,
-    };
-    let plan = checks::run(&mut migration, args)?;
+    let shards = target_shards::of(&mut target.client)?;
+    let dialect = dialect::Dialect::probe(&mut sources.servers[0])?;
+    let whole = Migration { dialect, sources, target, selected, is_shard: false, timeout };
+    let mut parts = shards.into_iter().map(|shard| whole.of_shard(shard)).collect::<Result<Vec<_>, _>>()?;
+    if parts.is_empty() {
+        parts.push(whole);
+    }
+    let mut plan = checks::run(&mut parts[0], args)?;
+    for part in &mut parts[1..] {
+        println!("The shard of {}:", part.target.address());
+        plan = plan.and(&checks::run(part, args)?);
+    }
     if args.get_flag("check") {
         return Ok(());
     }
@@ -161,30 +167,57 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         confirm(args, &format!("Start copying?{erases}"))?;
     }
     if plan.hides_cluster {
-        migration.target.call(&["CONFIG", "SET", checks::MODE, "standalone"])?;
+        parts[0].target.call(&["CONFIG", "SET", checks::MODE, "standalone"])?;
     }
-    if migration.dialect.method != dialect::Method::Psync {
-        return scan::run(&mut migration, &plan, args);
+    if parts[0].dialect.method != dialect::Method::Psync {
+        return scan::run(&mut parts, &plan, args);
     }
-    follow(&mut migration, &plan, args, duration("max-pause")).inspect_err(|_| eprintln!("{STILL_FOLLOWING}"))
+    follow(&mut parts, &plan, args, duration("max-pause")).inspect_err(|_| eprintln!("{STILL_FOLLOWING}"))
+}
+
+impl Migration {
+    fn of_shard(&self, TargetShard { nodes, slots }: TargetShard) -> Result<Self, Failure> {
+        let mut part = Self { is_shard: true, ..self.clone() };
+        part.target = Server::connect(nodes, self.target.client.endpoints.login.clone(), self.timeout)?;
+        part.target.client.endpoints.follows_redirects = true;
+        part.selected.selection.slots = slots;
+        Ok(part)
+    }
+}
+
+/// Fails if slots of the target have moved since it was first asked. None moves while its shards copy.
+fn check_target_slots(parts: &mut [Migration]) -> Result<(), Failure> {
+    let slots = Vec::from_iter(parts.iter().map(|part| part.selected.selection.slots.clone()));
+    if parts[0].is_shard {
+        target_shards::check_unchanged(&mut parts[0].target.client, &slots)
+    } else {
+        Ok(())
+    }
 }
 
 fn follow(
-    migration: &mut Migration,
+    parts: &mut [Migration],
     plan: &checks::Plan,
     args: &ArgMatches,
     max_pause: Duration,
 ) -> Result<(), Failure> {
-    replication::start(migration)?;
-    replication::wait_until_close(migration, cutover::close_enough(max_pause))?;
-    let mut check =
-        if args.get_flag("no-compare") { LastCheck::default() } else { LastCheck::prepare(migration)? };
+    parts.iter_mut().try_for_each(replication::start)?;
+    check_target_slots(parts)?;
+    let mut checks = Vec::new();
+    for part in parts.iter_mut() {
+        replication::wait_until_close(part, cutover::close_enough(max_pause))?;
+        checks.push(if args.get_flag("no-compare") {
+            LastCheck::default()
+        } else {
+            LastCheck::prepare(part)?
+        });
+    }
     if args.get_flag("no-cutover") {
         println!("The cluster follows the source. Run this command without --no-cutover to cut over.");
         return Ok(());
     }
     confirm(args, "Cut over? The source will refuse writes from then on.")?;
-    cutover::run(migration, plan, &mut check, max_pause)
+    cutover::run(parts, plan, &mut checks, max_pause)
 }
 
 /// Asks on the terminal, unless `--yes` was given.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::ArgMatches;
 
+use super::check_target_slots;
 use super::checks::Plan;
 use super::dialect::{Dialect, Method};
 use super::server::{Server, keyed};
@@ -23,28 +24,33 @@ pub(super) const CAVEAT: &str = "This is not a snapshot: writes and deletions du
 const BATCH: usize = 64;
 const REPORT: Duration = Duration::from_secs(2);
 
-pub(super) fn run(migration: &mut Migration, plan: &Plan, args: &ArgMatches) -> Result<(), Failure> {
+pub(super) fn run(parts: &mut [Migration], plan: &Plan, args: &ArgMatches) -> Result<(), Failure> {
     let is_final = !args.get_flag("no-cutover");
     if is_final && !args.get_flag("writers-stopped") {
         confirm(args, "Have all writers of the source stopped?")?;
     }
-    let import = Import::begin(&migration.target.client.endpoints, plan.erases)?;
-    let copied = copy(migration, &import, plan.keys);
-    migration.target.import = Some(import.reader());
-    if let Err(failure) = copied.and_then(|walked| verify(migration, walked, args)) {
-        match migration.target.call(&["RAFT.IMPORT", "DISCARD"]) {
-            Ok(_) => eprintln!("The copy is discarded, and the cluster has its old data."),
+    let begin = |part: &Migration| Import::begin(&part.target.client.endpoints, plan.erases);
+    let imports = parts.iter().map(begin).collect::<Result<Vec<_>, _>>()?;
+    let copy_part = |(part, import): (&mut Migration, &Import)| {
+        let walked = copy(part, import, plan.keys)?;
+        part.target.import = Some(import.reader());
+        verify(part, walked, args)
+    };
+    if let Err(failure) =
+        check_target_slots(parts).and_then(|()| parts.iter_mut().zip(&imports).try_for_each(copy_part))
+    {
+        match parts.iter_mut().try_for_each(|part| part.target.call(&["RAFT.IMPORT", "DISCARD"]).map(drop)) {
+            Ok(()) => eprintln!("The copy is discarded, and the cluster has its old data."),
             Err(_) => eprintln!(
                 "The cluster answers LOADING until you run this command again, or send it RAFT.IMPORT DISCARD."
             ),
         }
         return Err(failure);
     }
-    migration.target.import = None;
-    import.finish()?;
+    imports.into_iter().try_for_each(Import::finish)?;
     if is_final {
         confirm(args, &format!("Cut over? Note: {}.", plan.fence.plan()))?;
-        plan.fence.raise(&mut migration.sources)?;
+        plan.fence.raise(&mut parts[0].sources)?;
         println!("{}\nPoint the clients at the cluster now.", plan.fence.description());
     }
     Ok(())
@@ -66,7 +72,7 @@ fn compare_counts(migration: &mut Migration, Walked { scanned, selected }: Walke
     }
     let infos = migration.sources.infos(&["keyspace"])?;
     // A read of data, unlike INFO, waits until the node is up to date.
-    migration.target.checked(&[keyed("EXISTS", &Bytes::new(), &[])], |_| false)?;
+    migration.target.checked(&[keyed("SCAN", &"0".into(), &["COUNT", "1"])], |_| false)?;
     // Keys with a TTL leave the counts at different times. Only Kvrocks counts none that has expired.
     let (theirs, ours) =
         (sources::lasting_keys(&infos), sources::lasting_keys(&[migration.target.info(&["keyspace"])?]));

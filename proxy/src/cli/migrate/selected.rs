@@ -40,7 +40,7 @@ impl Selected {
 
     /// The options of `RAFT.FOLLOW`.
     pub(super) fn options(&self) -> Call {
-        let Selection { included, excluded, databases, skips_unsupported } = &self.selection;
+        let Selection { included, excluded, databases, skips_unsupported, slots: _ } = &self.selection;
         let mut options = Call::new();
         options.extend(included.iter().flat_map(|pattern| ["MATCH".into(), Bytes::from(pattern.clone())]));
         options.extend(excluded.iter().flat_map(|pattern| ["EXCLUDE".into(), Bytes::from(pattern.clone())]));

@@ -13,7 +13,7 @@ pub(super) struct Sources {
     pub(super) servers: Vec<Server>,
     /// The slots of each primary by its address; empty without a Redis Cluster.
     slots: BTreeMap<String, String>,
-    /// The source is a raft-proxy. Any of its nodes has all data, and can close it to writes.
+    /// The source is a raft-proxy. Any of its nodes has all data of its shard, and can close it to writes.
     pub(super) is_proxy: bool,
 }
 
@@ -28,7 +28,18 @@ impl Sources {
         let product = product(&seed.info(&["server"])?).0;
         seed.kvrocks = (product == "Kvrocks").then(|| kvrocks.clone());
         let is_proxy = product == RAFT_PROXY;
-        if is_proxy || !seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1") {
+        let is_cluster = match is_proxy {
+            true => {
+                seed.try_call(&["CLUSTER", "NODES"])?
+                    .text()
+                    .lines()
+                    .filter(|line| line.split(' ').nth(2).is_some_and(|flags| flags.contains("master")))
+                    .count()
+                    > 1
+            }
+            false => seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1"),
+        };
+        if !is_cluster {
             return Ok(Self { servers: vec![seed], slots: BTreeMap::new(), is_proxy });
         }
         let slots = slots(&mut seed)?;
@@ -63,8 +74,8 @@ impl Sources {
 
     /// The `INFO` of each source, which reflects all writes that it has acknowledged.
     pub(super) fn infos(&mut self, sections: &[&str]) -> Result<Vec<Info>, Failure> {
-        if self.is_proxy {
-            self.servers[0].call(&["RAFT.READ", "linearizable", "DBSIZE"])?;
+        for server in self.servers.iter_mut().filter(|_| self.is_proxy) {
+            server.call(&["RAFT.READ", "linearizable", "DBSIZE"])?;
         }
         self.servers.iter_mut().map(|server| server.info(sections)).collect()
     }

@@ -6,6 +6,7 @@ use adapter::batch::Scope;
 use adapter::command::Deferral;
 use adapter::command::blocking::Wait;
 use adapter::command::text::WRONG_TYPE;
+use adapter::shard::MOVING;
 use adapter::usage::{MEMORY_EXCEEDED, WORK_EXCEEDED};
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
 use bytes::Bytes;
@@ -115,6 +116,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let pops = vec![Pop { place: 0, database, wait: wait.clone() }];
             let proposed = self.store.propose(&mut self.caller, commands.clone().in_scope(scope), pops).await;
             let mut replies = proposed.unwrap_or_else(|reply| vec![reply]);
+            if replies == [MOVING.into()] {
+                if let Err(reply) = self.await_move().await {
+                    return Ok(Some(reply));
+                }
+                continue;
+            }
             needed = Deferral::of(&replies)
                 .and_then(|it| self.caller.account.next_reply_limit(it, 1, reply_limit));
             if needed.is_none() {
@@ -149,6 +156,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let ended = self.until_answered(found, args, &waiting, &checks, deadline).await;
             self.caller.client.shown().is_blocked = false;
             self.store.forget_barrier();
+            self.caller.held_until = None;
             drop(waiting);
             if let Some(reply) = ended? {
                 return Ok(reply);
@@ -204,6 +212,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.socket.reservation = answer.reservation;
                 return Ok(Some(answer.reply));
             }
+            self.caller.refresh_ownership();
             if let Some(moved) = redirect(&self.caller, found.spec, args)
                 && waiting.give_up()
             {
@@ -284,6 +293,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if let Some(answer) = waiting.answer() {
                 return Ok(answer.reply);
             }
+            self.caller.refresh_ownership();
             if let Some(moved) = redirect(&self.caller, found.spec, args) {
                 return Ok(moved);
             }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter::command::Handler;
+use adapter::command::slot;
 use adapter::{Reply, Spec};
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,6 +23,7 @@ use crate::pubsub::{Kind, Subscribed};
 use crate::resp::lookup::Found;
 use crate::resp::{Protocol, Requests};
 use crate::session::Session;
+use crate::sharding;
 
 /// The maximum number of messages in flight per pipeline.
 const MAX_IN_FLIGHT: usize = 1024;
@@ -44,11 +46,13 @@ const ALLOWED: &[&str] = &[
     "unsubscribe",
 ];
 
-/// A connection's state as a publisher.
+/// A connection's Pub/Sub state, apart from its subscriptions.
 #[derive(Default)]
 pub(crate) struct Publisher {
     /// The client may have published from the log.
     publishes_in_log: bool,
+    /// The epoch of the slot map against which its shard channels were last checked.
+    checked_epoch: Option<u64>,
 }
 
 impl Publisher {
@@ -127,6 +131,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
         }
         Ok(())
+    }
+
+    /// Ends the subscriptions to shard channels whose slots have moved away, as Redis does.
+    pub(crate) fn leave_moved_channels(&mut self) {
+        let Some(subscribed) = &self.caller.session.subscribed else { return };
+        let Some(record) = sharding::ownership(&self.caller.shared) else { return };
+        if self.publisher.checked_epoch.replace(record.map.epoch()) == Some(record.map.epoch()) {
+            return;
+        }
+        let channels =
+            subscribed.names().filter(|(kind, name)| *kind == Kind::Shard && !record.owns(slot::of(name)));
+        let moved = Vec::from_iter(channels.map(|(_, name)| name.clone()));
+        if !moved.is_empty() {
+            for confirmation in
+                self.unsubscribe(Kind::Shard, &Vec::from_iter(moved.iter().map(|name| &name[..])))
+            {
+                self.socket.answer(&self.caller, &confirmation);
+            }
+        }
     }
 
     /// Holds the output until the log counts this client's subscriptions. Returns true if more input arrives first, which

@@ -90,7 +90,7 @@ fn denial(command: &[&str], check: &Result<(), Failure>) -> Option<(String, Valu
 
 async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
     // First, because it can take a second.
-    let Verdict { members, conditions, contents } =
+    let Verdict { members, conditions, contents, shards } =
         Verdict::with_contents(shared, shared.members().await).await;
     let config = shared.config.load_full();
     let history = (!config.metrics.history_retention.is_zero()).then_some(config.metrics.history_interval);
@@ -100,6 +100,7 @@ async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
         "members": members,
         "conditions": conditions,
         "contents": contents,
+        "shards": shards,
         "size": config.cluster.size,
         "rejoin": config.cluster.rejoin,
         "health": shared.handle.health_view(),

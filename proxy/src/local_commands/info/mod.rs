@@ -205,7 +205,7 @@ pub(crate) async fn key_count(handle: &::raft::Handle) -> u64 {
 }
 
 /// The number, key count and expiring key count of each non-empty client database.
-pub(super) async fn databases(shared: &Shared) -> Vec<[i64; 3]> {
+pub(crate) async fn databases(shared: &Shared) -> Vec<[i64; 3]> {
     let mut databases = all_databases(&shared.handle).await;
     databases.retain(|[number, ..]| *number < i64::from(MAX_DATABASES));
     databases

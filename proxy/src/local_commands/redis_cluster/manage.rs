@@ -1,5 +1,4 @@
 //! `CLUSTER MEET`, `FORGET`, `REPLICATE`, `FAILOVER` and `RESET`, mapped to Raft membership and leadership changes.
-//! Slots never move, because every node has all of them.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;

@@ -5,9 +5,11 @@
 //! | [`map`] | the cluster as such clients see it |
 //! | [`show`] | the reply formats of the topology |
 //! | [`manage`] | CLUSTER MEET, FORGET, REPLICATE, FAILOVER, RESET |
+//! | [`migrations`] | CLUSTER MIGRATESLOTS and its two companions |
 
 mod manage;
 pub(super) mod map;
+mod migrations;
 mod show;
 
 use adapter::clock::unix_ms;
@@ -56,6 +58,9 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         // Membership changes are persisted before they take effect.
         "saveconfig" => Ok(Reply::OK),
         "reset" => manage::reset(args),
+        "migrateslots" => migrations::begin(context.shared, args).await,
+        "getslotmigrations" => migrations::list(context.shared).await,
+        "cancelslotmigrations" => migrations::cancel(context.shared).await,
         _ => with_map(context, name, args).await,
     }
 }
@@ -75,10 +80,13 @@ async fn with_map(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<
         "slots" => Ok(show::slots(&map)),
         "shards" => Ok(show::shards(&map)),
         "links" => Ok(show::links(&map)),
-        "replicas" | "slaves" => match manage::find(&map, args[2])?.id {
-            id if Some(id) == map.master => Ok(show::replicas(&map)),
-            _ => Err(Stop::text("ERR The specified node is not a master")),
-        },
+        "replicas" | "slaves" => {
+            let shard = map.shards().find(|shard| shard.find(args[2]).is_some()).unwrap_or(&map);
+            match manage::find(shard, args[2])?.id {
+                id if Some(id) == shard.master => Ok(show::replicas(shard)),
+                _ => Err(Stop::text("ERR The specified node is not a master")),
+            }
+        }
         // Failure reports are not gossiped, so only this node's view counts.
         "count-failure-reports" => {
             manage::find(&map, args[2]).map(|node| Reply::Integer(i64::from(!node.is_up)))

@@ -7,8 +7,8 @@ use crate::types::NodeId;
 
 /// The connection limit per member. A member uses about ten, and more under heavy forwarding.
 const MAX_PER_MEMBER: usize = 256;
-/// The connection limit shared by all nodes that are still joining.
-const MAX_JOINING: usize = 32;
+/// The connection limit shared by all nodes that are still joining, and those of other shards.
+const MAX_JOINING: usize = 1024;
 /// The total connection limit, since a peer that knows the secret can claim any ID.
 const MAX_ALL: usize = 4096;
 

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use adapter::shard::{Ownership, ShardId};
 use adapter::snapshot::Digest;
 use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
@@ -144,6 +145,33 @@ impl DataService for NodeLifecycle {
             answer.map_err(|error| match error {
                 CallError::NotSent { .. } => Unanswered::NotSent,
                 _ => Unanswered::Unknown,
+            })
+        })
+    }
+
+    fn ask_shard(
+        &self,
+        shard: ShardId,
+        member: NodeId,
+        question: Bytes,
+        timeout: Duration,
+    ) -> Boxed<'_, Result<Bytes, Unanswered>> {
+        Box::pin(async move {
+            shard::remote::ask(self.replica().ok_or(Unanswered::NotSent)?, shard, member, question, timeout)
+                .await
+        })
+    }
+
+    fn has_claimed(&self, record: &Ownership) -> bool {
+        // Until Raft has started, the node serves nothing anyway.
+        self.replica().is_none_or(|replica| record.is_claimed_by(&replica.cluster_id))
+    }
+
+    fn applies_own_entries(&self) -> bool {
+        self.replica().is_some_and(|replica| {
+            let leader = replica.applied().map(|applied| applied.leader_id);
+            leader.is_some_and(|leader| {
+                leader.node_id == replica.id && leader.term == replica.vote().leader_id.term
             })
         })
     }

@@ -6,6 +6,7 @@
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Following, Keyspace, KeyspaceMut, Replay, SESSIONS, SHARED_STATE};
+use adapter_api::shard::Gate;
 use adapter_api::{Adapter, Reply};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -138,6 +139,7 @@ pub(in crate::command) fn run_in_session(
     if !has_session(keyspace, id)? {
         return run_in_entry(keyspace, Some(database), args, seed, room);
     }
+    keyspace.gate().into_iter().for_each(Gate::begin_loading);
     let calls: Vec<_> = match resolve(args)?.name {
         revision::EXEC => {
             revision::calls_of_exec(args).map(|(of, call)| (of, attribution::called(call))).collect()

@@ -36,6 +36,7 @@ use adapter_api::{Adapter, Reply};
 use super::{Flags, Group, Handler, Keys, Spec, acl, generic};
 
 pub(super) const CHANGE: &str = "raft.source";
+pub(super) const REPLACE: &str = replace::NAME;
 const READ: &str = "raft.sources";
 
 const READONLY: Stop = Stop::text("READONLY You can't write against a read only replica.");

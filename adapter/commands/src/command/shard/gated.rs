@@ -55,8 +55,7 @@ impl<K: Deref<Target: Keyspace>> Gated<K> {
     /// The record, if there are keys that the running command must not see.
     fn hiding(&self) -> Option<Arc<Ownership>> {
         let ownership = self.gate.ownership();
-        (!ownership.hidden.is_empty() && self.gate.reach() != Reach::Everything)
-            .then(|| Arc::clone(&ownership))
+        (ownership.hides_keys() && self.gate.reach() != Reach::Everything).then(|| Arc::clone(&ownership))
     }
 
     /// The number of hidden keys in a database, and of those with a deadline.
@@ -316,7 +315,8 @@ impl KeyspaceMut for Gated<&mut dyn KeyspaceMut> {
     }
 
     fn swap(&mut self, one: u8, other: u8) -> Outcome<()> {
-        if self.gate().is_some() { Err(CROSS_SLOT) } else { self.inner.swap(one, other) }
+        let is_refused = self.gate().is_some_and(|gate| !gate.is_loading());
+        if is_refused { Err(CROSS_SLOT) } else { self.inner.swap(one, other) }
     }
 
     /// [`before_flush`](super::before_flush) ends the move.

@@ -11,6 +11,7 @@
 //! | `sender`, `key_copy` | turn a snapshot of the source into parcels for the target |
 //! | `digest` | compares the copy with its source |
 //! | `shift` | converts between the log times of two shards |
+//! | `sizes` | measures the data of each slot |
 //!
 //! # A move
 //!
@@ -34,6 +35,7 @@ mod purge;
 mod rules;
 mod sender;
 mod shift;
+mod sizes;
 mod source;
 mod step;
 mod tail;
@@ -51,6 +53,7 @@ use gated::Gated;
 pub(super) use rules::script_error;
 pub use rules::{common_slot, names_with_slots, slot_of};
 pub use sender::{Limits, Parcel, Sender};
+pub use sizes::{Size, Sizes, sizes};
 pub use source::SourceStep;
 pub use step::Step;
 pub(super) use step::{COMMANDS, before_flush};
@@ -61,7 +64,7 @@ use super::{Group, Handler, Spec, adoption, eviction, follow, generic, slot};
 /// [`due_keys`] gives up after this many keys that the shard may not remove.
 const MAX_SKIPPED_KEYS: usize = 1 << 16;
 
-const NO_SOURCES: Stop = Stop::text("ERR a shard cannot follow, import or adopt another server's data");
+const NO_ADOPTION: Stop = Stop::text("ERR a shard cannot adopt a storage's data");
 const NO_CLUSTER: Stop = Stop::text("ERR Can not run script on cluster, 'no-cluster' flag is set.");
 
 /// Whether an error is the gate's. The command, script or transaction must then change nothing.
@@ -106,14 +109,17 @@ fn gate_for_writes(keyspace: &dyn Keyspace, ownership: Arc<Ownership>, index: u6
 /// Checks the keys that a command names before it runs, so that it is never refused halfway.
 #[inline]
 pub(super) fn admit(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
-    let Some(gate) = keyspace.gate() else { return Ok(()) };
+    let Some(gate) = keyspace.gate().filter(|gate| !gate.is_loading()) else { return Ok(()) };
     // A wrapper leaves the check to its command. `RAFT.ONCE` thus repeats a stored reply even after the slot has moved.
     let is_wrapper = matches!(spec.handler, Handler::Nested(_)) && spec.group != Group::Scripting;
     let is_upkeep = matches!(spec.name, generic::EXPIRE_DUE | eviction::EVICT);
     let spans_slots = is_upkeep || !is_wrapper && !spec.has_keys() && spec.group != Group::PubSub;
     gate.set_reach(if spans_slots { Reach::OwnSlots } else { Reach::OneSlot });
-    if matches!(spec.name, follow::CHANGE | adoption::NAME) {
-        return Err(NO_SOURCES);
+    match spec.name {
+        adoption::NAME => return Err(NO_ADOPTION),
+        follow::CHANGE | follow::REPLACE if gate.ownership().state != State::Idle => return Err(step::BUSY),
+        follow::CHANGE | follow::REPLACE => gate.begin_loading(),
+        _ => {}
     }
     if is_wrapper || is_upkeep || keyspace.selected() >= MAX_DATABASES {
         return Ok(());
@@ -135,11 +141,7 @@ pub(super) fn admit_script(keyspace: &dyn Keyspace, flags: script::Flags) -> Out
 pub(super) fn admit_call(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
     let Some(gate) = keyspace.gate() else { return Ok(()) };
     rules::check_options(spec, args)?;
-    admit_channels(gate, spec, args)
-}
-
-/// Checks the shard channels of a call. They never reach a keyspace, and a move does not delay their messages.
-pub fn admit_channels(gate: &Gate, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
+    // Shard channels never reach a keyspace, and a move does not delay their messages.
     if spec.group != Group::PubSub {
         return Ok(());
     }

@@ -34,6 +34,15 @@ pub struct Limits {
     pub round_bytes: usize,
 }
 
+impl Limits {
+    /// The limits for a log that sends this many bytes at once.
+    pub fn for_appends_of(bytes: usize) -> Self {
+        let most = Self::default();
+        let parcel_bytes = most.parcel_bytes.min(bytes);
+        Self { parcel_bytes, round_bytes: parcel_bytes * (most.round_bytes / most.parcel_bytes) }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self { parcel_bytes: 512 << 10, round_bytes: 32 << 20 }

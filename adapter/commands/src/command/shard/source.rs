@@ -34,6 +34,8 @@ pub enum SourceStep {
     Cancel(String),
     /// Ends the move. The target must have applied the decision.
     Finish,
+    /// Serves released slots again. The target must have lost its copy, and never have served them as far as it knows.
+    TakeBack,
 }
 
 pub(super) fn begin(
@@ -51,7 +53,7 @@ pub(super) fn begin(
     if target == record.id || !record.map.shards.contains_key(&target) {
         return Err(Stop::text("ERR the target is not another shard of this cluster"));
     }
-    if slots == Slots::default() {
+    if slots.is_empty() {
         return Err(Stop::text("ERR no slots are given"));
     }
     if let Some(slot) = slots.iter().find(|slot| !record.owns(*slot)) {
@@ -98,6 +100,12 @@ pub(super) fn advance(
         (SourceStep::Cancel(reason), Stage::Copying(_) | Stage::Frozen(_)) => {
             cancel(keyspace, stage, &reason)?
         }
+        (SourceStep::TakeBack, Stage::Released(_)) => {
+            record.map.assign(&terms.slots, record.id, record.map.epoch() + 1);
+            record.hidden.clear();
+            *stage = Stage::Cancelled("the target has lost its copy".to_owned());
+            keyspace.gathered().effects.iter_mut().for_each(|effects| effects.fail(Gap::Resharded));
+        }
         (SourceStep::Finish, ended @ (Stage::Released(_) | Stage::Cancelled(_))) => {
             let is_released = matches!(ended, Stage::Released(_));
             record.last_sent = Some((terms.clone(), ended));
@@ -114,7 +122,7 @@ pub(super) fn cancel(keyspace: &mut dyn KeyspaceMut, stage: &mut Stage, reason: 
 }
 
 /// This shard will not see the keys change again, so everything that waits for that learns it now.
-fn notify_release(keyspace: &mut dyn KeyspaceMut, slots: &Slots) -> Outcome<()> {
+pub(super) fn notify_release(keyspace: &mut dyn KeyspaceMut, slots: &Slots) -> Outcome<()> {
     let events = keyspace.gathered();
     events.changed_all(None);
     events.effects.iter_mut().for_each(|effects| effects.fail(Gap::Resharded));

@@ -4,6 +4,7 @@
 //! its proposer learns the outcome from the record.
 
 use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::Following;
 use adapter_api::keyspace::{KeyspaceMut, MAX_DATABASES, SHARED_STATE};
 use adapter_api::shard::{
     MOVING, Move, MoveId, Ownership, Reach, Shard, ShardId, SlotMap, Slots, Stage, State,
@@ -13,6 +14,7 @@ use adapter_api::version::WITH_SHARDS;
 use adapter_api::{CommandBuffer, Reply};
 use serde::{Deserialize, Serialize};
 
+use super::sizes;
 use super::{SourceStep, TargetStep, purge, source, target};
 use crate::command::{Call, Flags, Group, Keys, ReadBudget, Spec, adoption, follow};
 
@@ -21,16 +23,25 @@ const NAME: &str = "raft.reshard";
 const MALFORMED: Stop = Stop::text("ERR malformed raft.reshard");
 const DISABLED: Stop = Stop::text("ERR sharding is not enabled");
 const UNRELATED: Stop = Stop::text("ERR the shards belong to different clusters");
+const COPYING: Stop =
+    Stop::text("ERR the cluster follows another server or has an unfinished import; end that first");
 pub(super) const BUSY: Stop = Stop::text("ERR the shard is still busy with another move");
 
 /// The commands of this group.
-pub(in crate::command) static COMMANDS: &[Spec] =
-    &[Spec::nested(NAME, 2, Group::Cluster, run).keys(Keys::None).brought_by(WITH_SHARDS).with(
+pub(in crate::command) static COMMANDS: &[Spec] = &[
+    Spec::nested(NAME, 2, Group::Cluster, run).keys(Keys::None).brought_by(WITH_SHARDS).with(
         Flags::INTERNAL,
         "7.2.0",
         "O(N) where N is the size of the data that it carries",
         "Changes the slots that a shard owns",
-    )];
+    ),
+    Spec::read(sizes::NAME, 2, Group::Cluster, sizes::read).keys(Keys::None).brought_by(WITH_SHARDS).with(
+        Flags::INTERNAL.or(Flags::SLOW),
+        "7.2.0",
+        "O(1) for each call",
+        "Returns the sizes of the next keys by slot",
+    ),
+];
 
 /// A change of the ownership record. The log encodes variants by index, so their order is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +71,12 @@ pub enum Step {
     Target(MoveId, TargetStep),
     /// Deletes the next hidden keys.
     Purge,
+    /// Changes nothing, and so reads the record linearizably.
+    Read,
+    /// Removes this shard from the cluster. It must have no slots.
+    Leave,
+    /// Takes this map, if the shard still has these slots. Only here does it gain or lose slots without a move.
+    Claim(SlotMap, Slots),
 }
 
 impl Step {
@@ -86,7 +103,12 @@ fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) 
     let step: Step = postcard::from_bytes(call.arg(1)).map_err(|_| MALFORMED)?;
     let before = Ownership::stored(keyspace)?;
     let after = match (step, before.clone()) {
-        (Step::Enable { .. }, Some(record)) if record.is_enabled => Some(record),
+        // A removed shard joins again under a new ID.
+        (Step::Enable { must_be_empty, .. }, Some(record))
+            if record.is_enabled && !(must_be_empty && record.is_removed()) =>
+        {
+            Some(record)
+        }
         (Step::Enable { id, shard, must_be_empty }, record) => {
             if must_be_empty {
                 check_empty(keyspace)?;
@@ -123,17 +145,18 @@ fn enable(
         return Err(adoption::LOADING);
     }
     if follow::is_copying(keyspace)? {
-        return Err(Stop::text(
-            "ERR the cluster follows another server or has an unfinished import; end that first",
-        ));
+        return Err(COPYING);
     }
     let revision_base = disabled.map_or(0, |record| record.revision_base);
     Ok(Ownership { revision_base, ..Ownership::new(id, shard) })
 }
 
 fn disable(record: Ownership) -> Outcome<Option<Ownership>> {
-    if record.map.shards.len() > 1 {
+    if record.map.shards.len() > 1 && !record.is_removed() {
         return Err(Stop::text("ERR the cluster has other shards; remove them first"));
+    }
+    if record.state != State::Idle {
+        return Err(BUSY);
     }
     Ok((record.revision_base > 0).then_some(Ownership { is_enabled: false, ..record }))
 }
@@ -144,7 +167,13 @@ fn advance(keyspace: &mut dyn KeyspaceMut, record: &mut Ownership, step: Step) -
     gate.set_reach(Reach::Everything);
     let revision = gate.revision();
     match step {
-        Step::Enable { .. } | Step::Disable => Ok(()),
+        Step::Enable { .. } | Step::Disable | Step::Read => Ok(()),
+        Step::Begin(..) | Step::Accept(..) | Step::Join(_) if follow::is_copying(keyspace)? => Err(COPYING),
+        Step::Begin(..) | Step::Accept(..) if keyspace.following()? != Following::No => {
+            Err(Stop::text("ERR the shard is closed to writes"))
+        }
+        Step::Leave => leave(record),
+        Step::Claim(map, slots) => claim(keyspace, record, map, &slots),
         Step::Join(map) => join(keyspace, record, map),
         Step::Learn(map) => learn(record, &map),
         Step::Begin(slots, target) => source::begin(keyspace, record, slots, target),
@@ -172,6 +201,35 @@ fn join(keyspace: &dyn KeyspaceMut, record: &mut Ownership, mut map: SlotMap) ->
     map.shards.append(&mut record.map.shards);
     record.map = map;
     Ok(())
+}
+
+fn leave(record: &mut Ownership) -> Outcome<()> {
+    if record.state != State::Idle {
+        return Err(BUSY);
+    }
+    if !record.slots().is_empty() {
+        return Err(Stop::text("ERR the shard still has slots; move them first"));
+    }
+    record.map.removed.insert(record.id);
+    Ok(())
+}
+
+fn claim(
+    keyspace: &mut dyn KeyspaceMut,
+    record: &mut Ownership,
+    map: SlotMap,
+    before: &Slots,
+) -> Outcome<()> {
+    if record.state != State::Idle || record.slots() != *before {
+        return Err(BUSY);
+    }
+    record.map = map;
+    let lost: Slots = before.iter().filter(|slot| !record.owns(*slot)).collect();
+    if lost.is_empty() {
+        return Ok(());
+    }
+    record.state = State::Purging(SliceStart::default());
+    source::notify_release(keyspace, &lost)
 }
 
 fn check_empty(keyspace: &dyn KeyspaceMut) -> Outcome<()> {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, SHARED_STATE, STREAM_END};
+use adapter_api::shard::Bug;
 
 use super::changes::{Change, Changes, Mark, Write};
 use super::unobserved;
@@ -115,6 +116,9 @@ pub(super) struct Recording {
 impl Recording {
     /// Adds a change of the command or transaction with this number.
     pub(super) fn add(&mut self, unit: u64, change: Change<'_>) {
+        if Bug::TailMissesPrimitive.is_planted() && matches!(change.write, Write::ListPush(..)) {
+            return;
+        }
         let len = self.changes.end().len;
         if self.unit.0 != unit {
             self.unit = (unit, len);

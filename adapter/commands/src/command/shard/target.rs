@@ -41,6 +41,9 @@ pub(super) fn accept(keyspace: &dyn Keyspace, record: &mut Ownership, terms: Mov
     if record.state != State::Idle {
         return Err(BUSY);
     }
+    if record.is_removed() {
+        return Err(Stop::text("ERR the target has been removed"));
+    }
     if terms.target != record.id || terms.slots.iter().any(|slot| record.map.owner(slot) != terms.id.source) {
         return Err(Stop::text("ERR the shards disagree about the owner of the slots"));
     }

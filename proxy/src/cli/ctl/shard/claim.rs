@@ -1,0 +1,48 @@
+//! `ctl shard claim`
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::shards::{raft_address, status_at};
+use crate::cli::client::Client;
+use crate::cli::ctl::call::Call;
+use crate::cli::failure::Failure;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The shards claim in the order of their ids, because the first gets the slots of those that are given up.
+pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
+    let texts = |name| call.args.get_many::<String>(name).into_iter().flatten().map(String::as_str);
+    let mut shards = BTreeMap::new();
+    for address in std::iter::once(call.address).chain(texts("others")) {
+        let status = status_at(call, address).map_err(Failure::because(address))?;
+        if !status.enabled {
+            return Err(Failure::Failed(format!("{address} is not a shard")));
+        }
+        if let Some((other, _)) = shards.insert(status.id, (address, raft_address(call, address)?)) {
+            return Err(Failure::Failed(format!("{other} and {address} are the same shard")));
+        }
+    }
+    let mut claimed = BTreeMap::new();
+    for (id, (address, _)) in &shards {
+        let mut command = vec!["RAFT.SHARD", "CLAIM"];
+        command
+            .extend(shards.iter().filter(|(other, _)| *other != id).flat_map(|(_, (_, raft))| ["AT", raft]));
+        command.extend(texts("without").flat_map(|id| ["WITHOUT", id]));
+        command.extend(call.args.get_flag("accept-loss").then_some("FORCE"));
+        let (mut client, deadline) =
+            (Client::connect(address, &call.login, call.patience)?, Instant::now() + call.patience);
+        while let Err(error) = client.call(&command).map_err(|error| error.to_string()) {
+            if !error.starts_with("TIMEOUT ") || Instant::now() >= deadline {
+                return Err(Failure::Failed(format!("shard {id}: {}", error.trim_start_matches("ERR "))));
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+        claimed.insert(id, status_at(call, address)?.own_slots().to_string());
+    }
+    let lines =
+        Vec::from_iter(claimed.iter().map(|(id, slots)| format!("shard {id} serves the slots {slots:?}")));
+    call.show(&lines.join("\n"), json!({ "slots": claimed }))
+}
