@@ -3,7 +3,7 @@
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
 #   install-deps.sh test     also redis-server, redis-cli, Python and cargo-nextest
-#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node.js 26, HAProxy, twemproxy, Sidekiq, Predis,
+#   install-deps.sh test-all also curl, openssl, dnsmasq, ip and tc, Python, Node.js 26, HAProxy, Sidekiq, Predis,
 #                            Prometheus and the linters
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 #   install-deps.sh build-dist  also redis-benchmark, which trains the profile
@@ -74,7 +74,6 @@ case $what in
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         need_node
         [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
-        [ -x /usr/sbin/nutcracker ] || packages+=(nutcracker)
         ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)
         ruby -e 'gem "redis"' 2>/dev/null || packages+=(ruby-redis)
         php -r 'require "Predis/Autoloader.php";' >/dev/null 2>&1 || packages+=(php-cli php-predis)

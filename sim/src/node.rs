@@ -20,7 +20,7 @@ use crate::machine::storage::Storage;
 use crate::machine::{Machine, ProcessHost};
 use crate::network::address;
 use crate::scheduler;
-use crate::world::{MACHINES, VOTERS};
+use crate::world::MACHINES;
 
 /// A client request, run inside a node's process.
 pub(crate) type Request = Box<dyn FnOnce(Handle) -> Boxed<'static, ()> + Send>;
@@ -47,7 +47,8 @@ pub(crate) fn draw_config(random: &mut StdRng) -> ClusterConfig {
 pub(crate) fn founder(common: &ClusterConfig, machine: &Machine) -> ClusterConfig {
     let mut config = placed(common, machine);
     let member = |slot| Member { id: slot as u64 + 1, address: address(slot).to_string() };
-    (config.node.id, config.cluster.members) = (machine.slot as u64 + 1, (0..VOTERS).map(member).collect());
+    (config.node.id, config.cluster.members) =
+        (machine.slot as u64 + 1, machine.ledger.founders.clone().map(member).collect());
     config
 }
 

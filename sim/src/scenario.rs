@@ -80,14 +80,18 @@ fn build_and_run(options: &Options, script: Option<Script>, trace: &Arc<Trace>) 
     }
     // Nodes sync their small files, which costs nothing in memory.
     let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
-    let mut world = World::new(options.seed, options.bug, Arc::clone(trace), directory.path())?;
+    if let Some(Bug::OfShards(bug)) = options.bug {
+        bug.plant();
+    }
+    let has_shards = script == Some(Script::Moves);
+    let mut world = World::new(options.seed, options.bug, has_shards, Arc::clone(trace), directory.path())?;
     let verdict = play(&mut world, options, script);
     world.describe();
     verdict
 }
 
 fn play(world: &mut World, options: &Options, script: Option<Script>) -> Result<usize> {
-    if script.is_some() {
+    if script.is_some_and(|script| script != Script::Moves) {
         Script::configure(world);
     }
     world.members().into_iter().try_for_each(|slot| world.start(slot))?;

@@ -1,5 +1,6 @@
 //! The machines, their processes, the network and the clients, advanced together one tick at a time.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -27,6 +28,8 @@ use crate::workload::client::Cluster;
 pub(crate) const VOTERS: usize = 5;
 /// One machine is spare, for membership changes.
 pub(crate) const MACHINES: usize = VOTERS + 1;
+/// The machines of the two shards, in a run that has shards.
+pub(crate) const SHARDS: [Range<usize>; 2] = [0..MACHINES / 2, MACHINES / 2..MACHINES];
 /// The default timeout for waits, in simulated time.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a condition is checked.
@@ -52,7 +55,7 @@ pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) network: Network,
     pub(crate) slots: Vec<Slot>,
-    /// The slot that holds no member.
+    /// The slot that holds no member. Shards have no such machine.
     pub(crate) spare: usize,
     /// The options that all nodes share.
     pub(crate) config: ClusterConfig,
@@ -62,17 +65,26 @@ pub(crate) struct World {
 
 impl World {
     /// Generates the machines from the seed, without starting any.
-    pub(crate) fn new(seed: u64, bug: Option<Bug>, trace: Arc<Trace>, directory: &Path) -> Result<Self> {
+    pub(crate) fn new(
+        seed: u64,
+        bug: Option<Bug>,
+        has_shards: bool,
+        trace: Arc<Trace>,
+        directory: &Path,
+    ) -> Result<Self> {
         let mut random = StdRng::seed_from_u64(seed);
-        let (config, ledger) = (node::draw_config(&mut random), Arc::<Ledger>::default());
+        let (config, owners) = (node::draw_config(&mut random), Arc::default());
+        let ledger = |founders| Arc::new(Ledger::new(founders, Arc::clone(&owners)));
+        let ledgers = if has_shards { SHARDS.map(ledger).into() } else { vec![ledger(0..VOTERS)] };
         let max_latency = Duration::from_millis(random.random_range(1..30));
         let mut network = Network::new(random.random(), max_latency);
         let slot = |slot: usize| {
             let latency = Duration::from_millis(random.random_range(1..12));
+            let ledger = &ledgers[slot * ledgers.len() / MACHINES];
             let machine = Arc::new(Machine {
                 slot,
                 trace: Arc::clone(&trace),
-                ledger: Arc::clone(&ledger),
+                ledger: Arc::clone(ledger),
                 kernel: network.attach(),
                 disk: Arc::new(Disk::new(directory.join((slot + 1).to_string()), latency, random.random())),
                 uptime: Duration::from_secs(random.random_range(10..1_000_000)),
@@ -85,8 +97,10 @@ impl World {
             Slot { machine, config, process: None, may_exit: false, may_diverge: false, exit: None }
         };
         let slots = (0..MACHINES).map(slot).collect();
-        let (cluster, clients) = (Arc::new(Cluster::new(Arc::clone(&trace))), scheduler::runtime(seed)?);
-        Ok(Self { trace, random, network, slots, spare: VOTERS, config, cluster, clients })
+        let (cluster, clients) =
+            (Arc::new(Cluster::new(Arc::clone(&trace), has_shards)), scheduler::runtime(seed)?);
+        let spare = if has_shards { MACHINES } else { VOTERS };
+        Ok(Self { trace, random, network, slots, spare, config, cluster, clients })
     }
 
     pub(crate) fn tick(&mut self) -> Result<()> {
@@ -236,6 +250,11 @@ impl World {
         (0..MACHINES).filter(|slot| *slot != self.spare).collect()
     }
 
+    /// The slots of the members of each Raft group.
+    pub(crate) fn groups(&self) -> Vec<Vec<usize>> {
+        if self.cluster.has_shards { SHARDS.map(Vec::from_iter).into() } else { vec![self.members()] }
+    }
+
     pub(crate) fn inspect<T>(&self, slot: usize, look: impl FnOnce(&raft::Handle) -> T) -> Option<T> {
         self.slots[slot].process.as_ref()?.inspect(look)
     }
@@ -246,7 +265,11 @@ impl World {
 
     /// The node that leads in the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let statuses = (0..MACHINES).filter_map(|slot| Some((slot, self.status(slot)?)));
+        self.leader_among(0..MACHINES)
+    }
+
+    pub(crate) fn leader_among(&self, slots: Range<usize>) -> Option<usize> {
+        let statuses = slots.filter_map(|slot| Some((slot, self.status(slot)?)));
         let leaders = statuses.filter(|(_, status)| status.role == Role::Leader);
         leaders.max_by_key(|(_, status)| (status.term, status.id)).map(|(slot, _)| slot)
     }
@@ -257,12 +280,16 @@ impl World {
 
     /// Whether every member is running and lists exactly the members as voters.
     pub(crate) fn is_settled(&self) -> bool {
+        self.groups().iter().all(|members| self.are_settled(members))
+    }
+
+    fn are_settled(&self, members: &[usize]) -> bool {
         let member = |slot: &usize| Some((self.status(*slot)?.id, address(*slot).to_string(), true));
-        let Some(mut wanted) = self.members().iter().map(member).collect::<Option<Vec<_>>>() else {
+        let Some(mut wanted) = members.iter().map(member).collect::<Option<Vec<_>>>() else {
             return false;
         };
         wanted.sort_unstable();
-        self.members().into_iter().all(|slot| {
+        members.iter().all(|&slot| {
             let roster = self.inspect(slot, |node| node.roster()).unwrap_or_default();
             roster.into_iter().map(|member| (member.id, member.raft, member.voter)).eq(wanted.iter().cloned())
         })

@@ -59,6 +59,27 @@ mod a_majority_makes_progress_beside_a_node_with_slow_links {
     }
 }
 
+mod slots_move_under_faults {
+    twenty_seeds_each! {
+        "--jobs=1 --script=moves";
+        seeds_1_to_20: 1,
+    }
+}
+
+#[test]
+#[ignore = "make test-all: simulation"]
+fn the_planted_bugs_of_moves_are_found() {
+    for bug in [
+        "gate-only-at-proposal",
+        "activation-without-release",
+        "tail-misses-primitive",
+        "snapshot-without-record",
+    ] {
+        let (found, printed) = simulate(&format!("--planted --seeds=100 --jobs=1 --bug={bug}"));
+        assert!(found, "{printed}");
+    }
+}
+
 #[test]
 #[ignore = "make test-all: simulation"]
 fn a_planted_bug_fails_and_the_printed_command_replays_it() {

@@ -28,6 +28,9 @@ struct Arguments {
     /// How many nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: u8,
+    /// Run two shards of that size, and keep moving the clients' keys between them
+    #[arg(long)]
+    moves: bool,
     /// The kinds of faults; without it, all of them
     #[arg(long, value_delimiter = ',')]
     kinds: Vec<Kind>,
@@ -118,6 +121,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
         seed,
         kinds,
         is_cold: arguments.cold_disk,
+        has_moves: arguments.moves,
         clients: Clients::default(),
         recovery: Duration::from_secs_f64(arguments.recovery),
         progress: Some(Duration::from_secs_f64(arguments.progress)),
@@ -129,11 +133,12 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
 fn replay(options: &Options) -> String {
     let kinds: Vec<&str> = options.kinds.iter().map(|kind| kind.name()).collect();
     format!(
-        "--seed {} --engine {} --nodes {} --kinds {}{}",
+        "--seed {} --engine {} --nodes {} --kinds {}{}{}",
         options.seed,
         options.engine,
         options.nodes,
         kinds.join(","),
-        if options.is_cold { " --cold-disk" } else { "" }
+        if options.is_cold { " --cold-disk" } else { "" },
+        if options.has_moves { " --moves" } else { "" }
     )
 }

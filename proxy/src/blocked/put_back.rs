@@ -11,7 +11,7 @@ use adapter::shard::is_refusal;
 use adapter::{CommandBuffer, Reply};
 use bytes::Bytes;
 use raft::Handle;
-use raft::network::proxies::Unanswered;
+use raft::proxies::Unanswered;
 use raft::{Committed, ProposeError};
 use tokio::sync::oneshot;
 

@@ -35,7 +35,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prints the status of all members.
 pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> {
     let address = args.get_one::<String>("addr").map_or("127.0.0.1:6400", String::as_str);
-    let Verdict { members, conditions, contents } = ask_verdict(address, &Login::of(args)?, patience)?;
+    let Verdict { members, conditions, contents, .. } = ask_verdict(address, &Login::of(args)?, patience)?;
     if args.get_flag("json") {
         println!("{}", terminal::json(&members)?);
     } else {

@@ -181,7 +181,7 @@ impl Session<'_> {
         let free = statvfs(&directory).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
         let (writer, reader) =
             spool::new(directory, config.source.buffer_bytes.min(free / 4) / sources as u64);
-        let slots = sharding::ownership(&self.shared).map(|record| record.slots());
+        let slots = sharding::ownership(self.shared).map(|record| record.slots());
         let slots = slots.filter(|slots| *slots != Slots::all());
         let (sender, pieces) = mpsc::channel(1);
         let decoder = Decoder {

@@ -29,7 +29,7 @@ use adapter::shard::{Ownership, ShardId, State};
 use adapter::{CommandBuffer, DatabaseKey, Stop};
 use bytes::Bytes;
 use raft::Handle;
-use raft::network::proxies::Unanswered;
+use raft::proxies::Unanswered;
 
 use crate::shared::Shared;
 

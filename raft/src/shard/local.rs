@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use adapter::command::shard::{Comparison, Step, TargetStep};
+use adapter::failpoint;
 use adapter::shard::{Member, Ownership, Progress, Shard, ShardId, SlotMap, State};
 use adapter::snapshot::Digest;
 use bytes::Bytes;
@@ -78,8 +79,11 @@ pub(crate) async fn answer(replica: &Replica, request: Request) -> Vec<u8> {
 /// Checks a step that another shard asks for.
 fn admit(replica: &Replica, record: &Ownership, step: &Step) -> Result<(), ShardError> {
     let is_parcel = matches!(step, Step::Target(_, TargetStep::Receive(_)));
-    if is_parcel {
-        adapter::failpoint::reached("parcel-arrived");
+    match step {
+        Step::Target(_, TargetStep::Receive(_)) => failpoint::reached("shard-parcel"),
+        Step::Target(_, TargetStep::Seal(_)) => failpoint::reached("shard-seal"),
+        Step::Target(_, TargetStep::Activate(_)) => failpoint::reached("shard-activate"),
+        _ => {}
     }
     if is_parcel && replica.log.space().for_clients() != Room::Enough {
         return Err(ShardError::Refused("the target's disk is full".to_owned()));

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use adapter::events::Listeners;
 use adapter::memory::MemoryAdapter;
 use adapter::shard::Ownership;
+use adapter::shard::Slots;
 use adapter::snapshot::Digest;
 use adapter::{
     Adapter, Applied, DatabaseKey, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
@@ -21,7 +23,6 @@ use rand::RngExt;
 use super::Machine;
 use super::disk::{Disk, create_directory};
 use crate::lock;
-use crate::world::VOTERS;
 
 /// The share of applied runs after which the storage flushes without being asked.
 const BACKGROUND_FLUSHES: f64 = 0.01;
@@ -29,9 +30,14 @@ const BACKGROUND_FLUSHES: f64 = 0.01;
 /// The key of a command that kills a vulnerable node.
 pub(crate) const POISON: &str = "poison";
 
-/// Cluster-wide state for checking durability and state machine safety.
-#[derive(Default)]
+/// The slots of each shard at the highest index that any of its nodes has applied, by the shard's first machine.
+type Owners = Mutex<BTreeMap<usize, (u64, Slots)>>;
+
+/// The state of a Raft group for checking durability and state machine safety.
 pub(crate) struct Ledger {
+    /// The machines that form the group.
+    pub(crate) founders: Range<usize>,
+    owners: Arc<Owners>,
     /// The first position that any node had at each index, and that node's slot. A position holds the log id, the
     /// members, the deduplication table and a running hash of the log, so equal positions mean equal histories.
     positions: Mutex<BTreeMap<u64, (usize, Bytes)>>,
@@ -39,6 +45,26 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
+    pub(crate) fn new(founders: Range<usize>, owners: Arc<Owners>) -> Self {
+        Self { founders, owners, positions: Mutex::default(), disks: Mutex::default() }
+    }
+
+    /// Notes the record at an index, and returns a slot that the other shard owns too.
+    fn shared_slot(&self, index: u64, record: &Ownership) -> Option<u16> {
+        let mut owners = lock(&self.owners);
+        let (newest, slots) = owners.entry(self.founders.start).or_default();
+        // Until it has joined, a new shard owns all slots of a cluster of its own.
+        if index <= *newest || record.others().next().is_none() {
+            return None;
+        }
+        *newest = index;
+        if std::mem::replace(slots, record.slots()) == *slots {
+            return None;
+        }
+        let [(_, one), (_, other)] = Vec::from_iter(owners.values())[..] else { return None };
+        one.iter().find(|slot| other.contains(*slot))
+    }
+
     pub(crate) fn add(&self, disk: &Arc<Disk>) {
         lock(&self.disks).push(Arc::clone(disk));
     }
@@ -77,10 +103,13 @@ impl Storage {
             return;
         }
         let (index, copies) = (position.index, ledger.copies(position.index));
-        if copies <= VOTERS / 2 {
+        if copies <= ledger.founders.len() / 2 {
             trace.fail(Failure::Broken(format!(
                 "index {index} is applied, and synced on only {copies} disks"
             )));
+        }
+        if let Some(slot) = self.ownership().and_then(|record| ledger.shared_slot(index, &record)) {
+            trace.fail(Failure::Broken(format!("both shards own slot {slot}")));
         }
         let mut positions = lock(&ledger.positions);
         let (first, mark) = positions.entry(index).or_insert_with(|| (*slot, position.mark.clone()));

@@ -8,9 +8,11 @@
 //! | [`storm`] | short, overlapping faults that need not spare a majority |
 //! | [`script`] | faults that are constructed step by step |
 //! | [`poison`] | scripts with a command that kills the nodes that apply it |
+//! | [`moves`] | two shards, and faults while slots move between them |
 
 mod data;
 mod links;
+mod moves;
 mod operator;
 mod poison;
 pub(crate) mod script;

@@ -35,6 +35,8 @@ pub enum Script {
     PoisonSurvived,
     /// The members park before a harmless command, and resume without an operator.
     PoisonMistaken,
+    /// Slots move back and forth between two shards of three nodes, with a fault at a random stage of each move.
+    Moves,
 }
 
 impl Script {
@@ -61,6 +63,7 @@ impl Script {
             Self::PoisonOverruled => poison::overrule(world, leader),
             Self::PoisonSurvived => poison::rebuild(world, leader),
             Self::PoisonMistaken => poison::coincidence(world, leader),
+            Self::Moves => super::moves::run(world),
         }
     }
 }

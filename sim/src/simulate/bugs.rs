@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use adapter::shard;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use raft::host::Bug;
 
@@ -13,7 +14,7 @@ pub(crate) struct Planted {
     pub(crate) name: &'static str,
 }
 
-const PLANTED: [Planted; 13] = [
+const PLANTED: [Planted; 17] = [
     Planted { bug: Bug::VoteNotSynced, name: "vote-not-synced" },
     Planted { bug: Bug::AckBeforeSync, name: "ack-before-sync" },
     Planted { bug: Bug::LeaderCountsUnsynced, name: "leader-counts-unsynced" },
@@ -27,6 +28,10 @@ const PLANTED: [Planted; 13] = [
     Planted { bug: Bug::WipedNodeVotes, name: "wiped-node-votes" },
     Planted { bug: Bug::ExpiryByWallClock, name: "expiry-by-wall-clock" },
     Planted { bug: Bug::PipelineCountsSent, name: "pipeline-counts-sent" },
+    Planted { bug: Bug::OfShards(shard::Bug::GateOnlyAtProposal), name: "gate-only-at-proposal" },
+    Planted { bug: Bug::OfShards(shard::Bug::ActivationWithoutRelease), name: "activation-without-release" },
+    Planted { bug: Bug::OfShards(shard::Bug::TailMissesPrimitive), name: "tail-misses-primitive" },
+    Planted { bug: Bug::OfShards(shard::Bug::SnapshotWithoutRecord), name: "snapshot-without-record" },
 ];
 
 pub(crate) fn parser() -> impl TypedValueParser<Value = Planted> {
@@ -38,8 +43,10 @@ pub(crate) fn parser() -> impl TypedValueParser<Value = Planted> {
 pub(crate) fn find_all(mut batch: Batch) -> bool {
     let (bugs, mut found_all) = (batch.bug.map_or(PLANTED.to_vec(), |planted| vec![planted]), true);
     println!("{:<26} {:>5}  first violation", "bug", "seeds");
+    let script = batch.script;
     for planted in bugs {
         batch.bug = Some(planted);
+        batch.script = script.or(matches!(planted.bug, Bug::OfShards(_)).then_some(sim::Script::Moves));
         match first_violation(&batch) {
             Some((seed, why)) => println!("{:<26} {:>5}  {why}", planted.name, seed - batch.seeds.start + 1),
             None => {

@@ -3,6 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use adapter::command::resolve;
+use adapter::command::shard::slot_of;
+use adapter::shard::{Bug, Gate};
 use adapter::{CommandBuffer, ReadCall, Reply};
 use bytes::Bytes;
 use checker::failure::Failure;
@@ -29,6 +32,8 @@ pub(crate) const RETRY: Duration = Duration::from_millis(20);
 /// The nodes, as clients reach them. Faults of the network do not affect clients.
 pub(crate) struct Cluster {
     pub(crate) trace: Arc<Trace>,
+    /// Whether the machines form two shards.
+    pub(crate) has_shards: bool,
     nodes: Mutex<[Option<UnboundedSender<Request>>; MACHINES]>,
 }
 
@@ -49,6 +54,11 @@ impl Command {
     async fn run(self, node: Handle) -> Outcome<(Reply, u64)> {
         match self {
             Self::Write(words) => {
+                if Bug::GateOnlyAtProposal.is_planted()
+                    && let Err(stop) = check_before_proposal(&node, &words)
+                {
+                    return Outcome::Ok((stop.into(), 0));
+                }
                 let mut commands = CommandBuffer::default();
                 for command in words.split("; ") {
                     commands.push(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
@@ -83,8 +93,8 @@ fn as_one(replies: Vec<Reply>) -> Reply {
 }
 
 impl Cluster {
-    pub(crate) fn new(trace: Arc<Trace>) -> Self {
-        Self { trace, nodes: Mutex::default() }
+    pub(crate) fn new(trace: Arc<Trace>, has_shards: bool) -> Self {
+        Self { trace, has_shards, nodes: Mutex::default() }
     }
 
     pub(crate) fn connect(&self, slot: usize, requests: UnboundedSender<Request>) {
@@ -120,12 +130,40 @@ impl Cluster {
         patience: Duration,
         command: Command,
     ) -> Outcome<(Reply, u64)> {
-        match self.ask(slot, patience, |node| command.run(node)).await {
-            Outcome::Ok(outcome) => outcome,
-            Outcome::Fail => Outcome::Fail,
-            Outcome::Unknown => Outcome::Unknown,
+        // The second machine belongs to the other shard.
+        for slot in [slot, (slot + MACHINES / 2) % MACHINES] {
+            let command = command.clone();
+            return match self.ask(slot, patience, |node| command.run(node)).await {
+                Outcome::Ok(Outcome::Ok((reply, index))) => match refusal(&reply) {
+                    Some(error) if error.starts_with("MOVED ") => continue,
+                    Some(error) if error.starts_with("TRYAGAIN ") => Outcome::Fail,
+                    // An index means nothing to the other shard.
+                    _ => Outcome::Ok((reply, if self.has_shards { 0 } else { index })),
+                },
+                Outcome::Ok(outcome) => outcome,
+                Outcome::Fail => Outcome::Fail,
+                Outcome::Unknown => Outcome::Unknown,
+            };
         }
+        Outcome::Fail
     }
+}
+
+/// The first error among the replies. The keys of a call share a slot, so a shard refuses all of its writes or none.
+fn refusal(reply: &Reply) -> Option<&str> {
+    match reply {
+        Reply::Error(text) => Some(text),
+        Reply::Array(replies) => replies.iter().find_map(refusal),
+        _ => None,
+    }
+}
+
+/// What is left of the gate with the bug that checks writes only before they are proposed.
+fn check_before_proposal(node: &Handle, words: &str) -> adapter::error::Outcome<()> {
+    let Some(record) = node.adapter().ownership() else { return Ok(()) };
+    let args =
+        Vec::from_iter(words.split("; ").take(1).flat_map(|first| first.split(' ')).map(str::as_bytes));
+    slot_of(resolve(&args)?, &args)?.map_or(Ok(()), |slot| Gate::new(record, 0, false).enter(slot, true))
 }
 
 /// Makes one call at a time, and moves to another node now and then, and whenever it gets no reply.
@@ -209,7 +247,7 @@ impl Client {
 
     /// The current key for `name`. Keys rotate, so that no history is too long to check.
     pub(super) fn current_key(&self, name: &str) -> String {
-        format!("{name}:{}", self.cluster.trace.now().as_millis() / KEY_LIFE.as_millis())
+        format!("{{{name}:{}}}", self.cluster.trace.now().as_millis() / KEY_LIFE.as_millis())
     }
 
     /// A number that no other client and no other `step` of this one has. Those up to 999 above it are also unused.

@@ -25,6 +25,7 @@ use checker::history::History;
 use checker::levels::LevelOperation;
 use checker::register::RegisterOperation;
 use checker::{Verdict, collections, expiry, levels, register};
+use conf::Consistency;
 use rand::RngExt;
 
 use self::client::{Client, Command, number, text};
@@ -71,7 +72,10 @@ impl Load {
         let registers = (1..4).map(|n| spawn!(n, |client, step| calls::register(client, step))).collect();
         let collections =
             (100..102).map(|n| spawn!(n, |client, step| calls::collection(client, step))).collect();
-        let readers = (201..).zip(calls::LEVELS);
+        let has_shards = world.cluster.has_shards;
+        let readers = (201..)
+            .zip(calls::LEVELS)
+            .filter(|(_, (_, level))| !has_shards || *level != Consistency::Session);
         let readers = readers.map(|(n, level)| spawn!(n, |client, _| calls::read_count(client, level)));
         let levels = readers.chain([spawn!(200, |client, _| calls::count(client))]).collect();
         let expiry = vec![spawn!(300, |client, step| calls::expiring(client, step))];

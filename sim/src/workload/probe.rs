@@ -84,11 +84,15 @@ pub(crate) fn recovery(world: &mut World) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all members are at one position, and compares their content.
+/// Waits until the members of each group are at one position, and compares their content.
 pub(crate) fn replicas(world: &mut World) -> Result<()> {
+    world.groups().iter().try_for_each(|members| compare(world, members))
+}
+
+fn compare(world: &mut World, members: &[usize]) -> Result<()> {
     let digests = world.until("all members to be at one position", |world| {
         let digest = |slot| world.inspect(slot, |node| node.adapter().digest().now_or_never()?.ok())?;
-        let digests: Option<Vec<_>> = world.members().into_iter().map(digest).collect();
+        let digests: Option<Vec<_>> = members.iter().copied().map(digest).collect();
         Ok(digests.filter(|digests| digests.iter().all(|(position, _)| position.index == digests[0].0.index)))
     })?;
     if digests.iter().all(|digest| *digest == digests[0]) {

@@ -22,6 +22,9 @@ const AFTER_REFUSAL: Duration = Duration::from_millis(10);
 /// The backoff after a failed connection attempt.
 const AFTER_NO_CONNECTION: Duration = Duration::from_millis(20);
 
+/// Begins every key of the clients, which puts them into one slot.
+pub const TAG: &str = "{m}";
+
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
@@ -123,7 +126,9 @@ fn refusal(text: String) -> Answer {
     let is = |codes: &[&str]| cause.split(' ').next().is_some_and(|code| codes.contains(&code));
     // The node has just started and has not yet connected to its Kiwi.
     let has_no_storage = text.contains("the storage is not connected");
-    if has_no_storage || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE", "OOM"]) {
+    if has_no_storage
+        || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE", "OOM", "MOVED", "TRYAGAIN"])
+    {
         Answer::Refused(text)
     } else if is(&["TIMEOUT"]) {
         Answer::Lost(text)
@@ -144,6 +149,8 @@ pub struct Shared {
     pub greeting: Option<&'static str>,
     /// The slots and addresses of the current members. All clients see a membership change at once.
     pub members: RwLock<Vec<(usize, SocketAddr)>>,
+    /// Whether the keys move between two shards.
+    pub has_moves: bool,
     /// Tells the clients to stop.
     pub stop: AtomicBool,
     /// Calls that were answered.

@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -102,13 +103,21 @@ pub struct Deployment {
     pub clients: Option<Arc<Shared>>,
     is_cold: bool,
     founders: usize,
+    /// The slots of the shard that all other methods concern. Without sharding, those are all.
+    focus: Range<usize>,
     next_id: u64,
 }
 
 impl Deployment {
-    /// Starts `nodes` nodes with their files in `dir`, and waits for a leader.
-    pub fn start(engine: Engine, nodes: usize, ground: &HostCapabilities, dir: &Path) -> Result<Self> {
-        let count = nodes + SPARE_SLOTS;
+    /// Starts `groups` clusters of `nodes` nodes with their files in `dir`, and waits for their leaders.
+    pub fn start(
+        engine: Engine,
+        groups: usize,
+        nodes: usize,
+        ground: &HostCapabilities,
+        dir: &Path,
+    ) -> Result<Self> {
+        let count = groups * (nodes + SPARE_SLOTS);
         let network =
             if ground.network { Some(Network::new(count).map_err(Failure::Machine)?) } else { None };
         let disk_size = if engine == Engine::Kiwi { KIWI_DISK_SIZE } else { DISK_SIZE };
@@ -121,30 +130,44 @@ impl Deployment {
             clients: None,
             is_cold: ground.is_cold,
             founders: nodes,
-            next_id: nodes as u64 + 1,
+            focus: 0..0,
+            next_id: (count - SPARE_SLOTS) as u64 + 1,
         };
-        for slot in 0..nodes {
-            deployment.slots[slot].node = Some(Node::new(slot as u64 + 1, true));
-            deployment.launch(slot)?;
+        for group in (0..groups).rev() {
+            deployment.focus_on(group);
+            deployment.found()?;
         }
-        deployment.wait_for_leader()?;
+        Ok(deployment)
+    }
+
+    fn found(&mut self) -> Result<()> {
+        for slot in self.focus.clone().take(self.founders) {
+            self.slots[slot].node = Some(Node::new(slot as u64 + 1, true));
+            self.launch(slot)?;
+        }
+        self.wait_for_leader()?;
         // Revisions and multiple databases are unavailable until the cluster version has been raised.
-        deployment.until("the newest version", |deployment| {
+        self.until("the newest version", |deployment| {
             let mut members = deployment.members().into_iter();
             let is_newest = |status: NodeStatus| status.cluster_version == status.newest_version;
             members.all(|slot| deployment.status(slot).is_some_and(is_newest))
-        })?;
-        Ok(deployment)
+        })
+    }
+
+    /// Makes all other methods concern the cluster with this number.
+    pub fn focus_on(&mut self, group: usize) {
+        let size = self.founders + SPARE_SLOTS;
+        self.focus = group * size..(group + 1) * size;
     }
 
     /// The occupied slots.
     pub fn members(&self) -> Vec<usize> {
-        (0..self.slots.len()).filter(|slot| self.slots[*slot].node.is_some()).collect()
+        self.focus.clone().filter(|slot| self.slots[*slot].node.is_some()).collect()
     }
 
     /// A slot without a node.
     pub fn spare(&self) -> Result<usize> {
-        let free = (0..self.slots.len()).find(|slot| self.slots[*slot].node.is_none());
+        let free = self.focus.clone().find(|slot| self.slots[*slot].node.is_none());
         free.ok_or_else(|| Failure::Machine("no slot is free".to_owned()))
     }
 
@@ -188,7 +211,8 @@ impl Deployment {
 
     /// Publishes the current member addresses to the clients.
     pub fn tell_clients(&self) {
-        let members = self.members().into_iter().map(|slot| (slot, self.slots[slot].address())).collect();
+        let occupied = self.slots.iter().enumerate().filter(|(_, slot)| slot.node.is_some());
+        let members = occupied.map(|(index, slot)| (index, slot.address())).collect();
         if let Some(mut told) = self.clients.as_ref().and_then(|clients| clients.members.write().ok()) {
             *told = members;
         }
@@ -254,7 +278,10 @@ impl Deployment {
             serve.set_all(&super::ballast::SETTINGS);
         }
         if node.founder {
-            let members: Vec<String> = (0..self.founders)
+            let members: Vec<String> = self
+                .focus
+                .clone()
+                .take(self.founders)
                 .map(|slot| format!("{}={}", slot + 1, self.slots[slot].raft_address()))
                 .collect();
             serve.set("cluster.members", members.join(","));

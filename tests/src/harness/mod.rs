@@ -16,12 +16,14 @@
 //! | [`nemesis`] | the faults, one file per family |
 //! | [`ground`] | detection of support for namespaces, small disks and shifted clocks |
 //! | [`deployment`] | the nodes, each in its own network namespace |
+//! | `moves` | a second shard, and the moves between the two |
 //! | [`runner`] | the rounds, from startup to the verdict |
 
 mod ballast;
 pub mod client;
 pub mod deployment;
 pub mod ground;
+mod moves;
 pub mod nemesis;
 mod progress;
 pub mod record;

@@ -18,6 +18,7 @@ use super::deployment::{Deployment, WAIT_TIMEOUT, ask};
 use super::failure::{Failure, Result};
 use super::ground::HostCapabilities;
 use super::history::{Operation, Outcome};
+use super::moves;
 use super::plan::{Kind, Plan, Round};
 use super::record::Record;
 use super::symptom::Symptom;
@@ -46,6 +47,8 @@ pub struct Options {
     pub engine: Engine,
     /// How many nodes.
     pub nodes: usize,
+    /// Whether there are two shards of that size, between which the clients' keys keep moving.
+    pub has_moves: bool,
     /// The seed for the faults and the clients' calls.
     pub seed: u64,
     /// The kinds of faults; those that are not possible here are left out.
@@ -114,7 +117,13 @@ impl Run {
             return Err(Failure::Machine("none of the faults is possible here".to_owned()));
         }
         record.say(&format!("{options:#?}\nmissing here: {:?}", ground.missing))?;
-        let deployment = Deployment::start(options.engine, options.nodes, &ground, &dir)?;
+        let groups = if options.has_moves { 2 } else { 1 };
+        let mut deployment = Deployment::start(options.engine, groups, options.nodes, &ground, &dir)?;
+        if options.has_moves {
+            moves::join(&mut deployment)?;
+            // A session stays with its shard.
+            options.clients.once = 0;
+        }
         let plan = Plan::new(options.seed, &options.kinds);
         Ok(Self { options, plan, start: Instant::now(), record, deployment, missing: ground.missing })
     }
@@ -140,28 +149,42 @@ impl Run {
     }
 
     fn run(&mut self, round: &Round) -> Result<(Vec<String>, Duration, [usize; 3])> {
+        let (has_moves, struck_shard) = (self.options.has_moves, round.number % 2);
+        if has_moves {
+            moves::gather(&mut self.deployment, struck_shard)?;
+        }
         let shared = Arc::new(Shared {
             start: self.start,
             seed: round.seed,
             round: round.number,
             greeting: self.options.clients.greeting,
             members: RwLock::default(),
+            has_moves,
             stop: AtomicBool::new(false),
             answered: AtomicU64::new(0),
         });
         self.deployment.clients = Some(Arc::clone(&shared));
         self.deployment.tell_clients();
         let load = Load::start(&shared, self.options.clients);
-        let struck = if self.options.is_cold { self.strike_cold(round) } else { self.strike(round) };
+        let mover = has_moves.then(|| moves::keep_moving(&shared));
+        let mut struck = if self.options.is_cold { self.strike_cold(round) } else { self.strike(round) };
         let mut histories = load.finish()?;
         self.deployment.clients = None;
+        if let (Some(mover), Ok((evidence, _))) = (mover, &mut struck) {
+            let moves = mover.join().map_err(|_| Failure::Machine("the mover panicked".to_owned()))??;
+            evidence.push(format!("the keys moved {moves} times"));
+            moves::gather(&mut self.deployment, struck_shard)?;
+        }
         // Save the histories before propagating any error, because failures are when they are needed.
         let held = struck.is_ok().then(|| self.read_all(&shared, &mut histories));
         self.record.histories(round.number, &histories)?;
         let (evidence, recovered) = struck?;
         let held = held.unwrap_or_else(|| Ok(Vec::new()))?;
-        let counts = counts(&histories)?;
-        self.compare_digests()?;
+        let counts = counts(&histories, has_moves)?;
+        for shard in [1 - struck_shard, struck_shard].into_iter().filter(|shard| has_moves || *shard == 0) {
+            self.deployment.focus_on(shard);
+            self.compare_digests()?;
+        }
         check(&histories, &held)?;
         self.deployment.operate("FLUSHALL", None)?;
         Ok((evidence, recovered, counts))
@@ -388,9 +411,9 @@ fn digest(deployment: &Deployment, slot: usize) -> Option<(i64, String)> {
 }
 
 /// Counts the calls by outcome. A round is inconclusive if any workload got too few replies.
-fn counts(histories: &Histories) -> Result<[usize; 3]> {
+fn counts(histories: &Histories, has_moves: bool) -> Result<[usize; 3]> {
     let mut all = [0; 3];
-    for (name, history) in histories.all() {
+    for (name, history) in histories.all().into_iter().filter(|(name, _)| !has_moves || *name != "once") {
         let counts = history.count();
         if counts[0] < MIN_REPLIES {
             return Err(Failure::Undecided(format!("of {name} hardly anything was answered: {counts:?}")));

@@ -9,4 +9,3 @@ mod matrix;
 mod minority;
 mod routing;
 mod sentinel;
-mod sharding;

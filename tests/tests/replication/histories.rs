@@ -31,6 +31,7 @@ fn options(engine: Engine, kinds: Vec<Kind>, dir: &Path) -> Options {
         clients: Clients::default(),
         recovery: Duration::from_secs(10),
         is_cold: false,
+        has_moves: false,
         progress: None,
         dir: dir.to_owned(),
     }
@@ -120,7 +121,7 @@ fn a_fault_that_does_not_last_fails_verification() {
     let dir = tempfile::tempdir().unwrap();
     let ground = HostCapabilities::explore(dir.path()).unwrap();
     assert!(ground.missing.is_empty(), "this test needs {:?}", ground.missing);
-    let mut deployment = Deployment::start(Engine::Embedded, 3, &ground, dir.path()).unwrap();
+    let mut deployment = Deployment::start(Engine::Embedded, 1, 3, &ground, dir.path()).unwrap();
     undo(&mut deployment, Kind::Pause, |deployment, slot| {
         deployment.signal(slot, Signal::SIGCONT).unwrap();
         deployment

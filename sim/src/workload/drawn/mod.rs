@@ -53,7 +53,9 @@ pub(super) fn start(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
         run::<transactions::Transactions>,
         run::<transfers::Transfers>,
     ];
-    workloads[world.random.random_range(0..workloads.len())](world, seed, stop)
+    // A session of `RAFT.ONCE` stays with its shard.
+    let first = usize::from(world.cluster.has_shards);
+    workloads[world.random.random_range(first..workloads.len())](world, seed, stop)
 }
 
 fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Running {

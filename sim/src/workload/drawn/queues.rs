@@ -7,7 +7,7 @@ use rand::RngExt;
 use super::Workload;
 use crate::workload::client::{Client, Command, number, numbers, numbers_of_each};
 
-const KEY: &str = "jobs";
+const KEY: &str = "{jobs}";
 
 #[derive(Default)]
 pub(super) struct Queues;

@@ -9,7 +9,7 @@ use super::Workload;
 use crate::workload::calls::LEVELS;
 use crate::workload::client::{Client, Command, numbers};
 
-const KEY: &str = "accounts";
+const KEY: &str = "{accounts}";
 const ACCOUNTS: usize = 4;
 
 #[derive(Default)]

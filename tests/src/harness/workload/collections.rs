@@ -9,6 +9,7 @@ use rand::RngExt;
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::collections::{Call, CollectionOperation, Held};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Shared, remember};
 
 /// Collections of each kind.
@@ -28,7 +29,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<Collection
             2 => ("set", Call::Add(element)),
             _ => ("set", Call::Remove(String::new())),
         };
-        let mut key = format!("{name}{}:{which}", shared.round);
+        let mut key = format!("{TAG}{name}{}:{which}", shared.round);
         let call = match (call, lots.random_range(0..=u32::MAX)) {
             (Call::Remove(_), _) if added.is_empty() => Call::Add(format!("{number}:{step}")),
             (Call::Remove(_), lot) => {
@@ -69,7 +70,7 @@ fn ask_until(client: &mut Client, key: &str, call: &Call) -> Result<Option<Colle
 /// The keys of a history, each with the command that reads its whole value.
 pub fn reads(history: &[CollectionOperation]) -> BTreeMap<String, Vec<&'static str>> {
     let keys: BTreeSet<&str> = history.iter().map(|operation| operation.key.as_str()).collect();
-    let command = |key: &str| match key.as_bytes().first() {
+    let command = |key: &str| match key.as_bytes().get(TAG.len()) {
         Some(b'l') => vec!["LRANGE", "0", "-1"],
         Some(b's') => vec!["SMEMBERS"],
         _ => vec!["GET"],

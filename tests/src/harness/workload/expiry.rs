@@ -10,6 +10,7 @@ use rand::RngExt;
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::expiry::{Call, ExpiryOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Shared, remember};
 
 /// The number of recent keys that a client polls.
@@ -27,7 +28,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<ExpiryOper
         let sets = lots.random_range(0..4) == 0;
         let (ttl, lot) = (lots.random_range(200..1500), lots.random_range(0..WATCHED));
         let told = if sets || watched.is_empty() {
-            let key = format!("e{}:{number}:{step}", shared.round);
+            let key = format!("{TAG}e{}:{number}:{step}", shared.round);
             let told = client.call(&["SET", &key, "v", "PX", &ttl.to_string()]);
             watched.push_back(key.clone());
             if watched.len() > WATCHED {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{ClientHistory, PAUSE};
 use crate::differential::resp::Frame;
 use crate::harness::checker::levels::{Call, Level, LevelOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Answer, Client, Shared, remember};
 
 /// The consistency levels and their RAFT.CONSISTENCY arguments.
@@ -22,7 +23,7 @@ pub const LEVELS: [(Level, &str); 5] = [
 const READS_PER_NODE: u32 = 40;
 
 fn key(shared: &Shared) -> String {
-    format!("clock{}", shared.round)
+    format!("{TAG}clock{}", shared.round)
 }
 
 fn value(frame: &Frame) -> Option<i64> {
@@ -52,7 +53,8 @@ pub(super) fn read(shared: &Arc<Shared>, number: u32) -> ClientHistory<LevelOper
     let mut client = Client::new(shared, number, Some(&format!("RAFT.CONSISTENCY {name}")));
     let (key, mut history) = (key(shared), Vec::new());
     let mut session = Session::default();
-    while shared.goes_on() {
+    // A token means nothing to another shard.
+    while shared.goes_on() && !(shared.has_moves && level == Level::Session) {
         if level == Level::Session && !session.arrive(&mut client) {
             continue;
         }

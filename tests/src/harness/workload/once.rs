@@ -12,6 +12,7 @@ use super::requests::{DATABASES, numbers, request};
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::once::{Call, Form, OnceOperation, Step};
+use crate::harness::client::TAG;
 use crate::harness::client::{Answer, CallResult, Client, Request, Shared, remember};
 
 /// How long a command is retried.
@@ -39,7 +40,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<OnceOperat
     let mut worker = Worker { client, other, lots: lots(shared.seed, number), id, sequence: 0 };
     let mut history: Vec<OnceOperation> = Vec::new();
     while shared.goes_on() && history.last().is_none_or(|last| last.reply().is_some()) {
-        let key = format!("once{}:{}", shared.round, worker.sequence / CALLS);
+        let key = format!("{TAG}once{}:{}", shared.round, worker.sequence / CALLS);
         let call = worker.draw();
         history.push(worker.ask(key, call)?);
         sleep(PAUSE);

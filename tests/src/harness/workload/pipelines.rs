@@ -9,6 +9,7 @@ use super::requests::{numbers, request};
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::pipelines::{Call, PipelineOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Request, Shared, remember};
 use crate::harness::history::Outcome;
 
@@ -25,7 +26,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<PipelineOp
     let (mut client, mut lots) = (Client::new(shared, number, None), lots(shared.seed, number));
     let mut history = Vec::new();
     for turn in (0..).take_while(|_| shared.goes_on()) {
-        let key = format!("p{}:{number}:{}", shared.round, turn / PIPELINES);
+        let key = format!("{TAG}p{}:{number}:{}", shared.round, turn / PIPELINES);
         let steps = (0..STEPS).map(|place| step(&key, turn * STEPS + place, lots.random_range(0..10)));
         history.extend(ask(&mut client, &key, steps.collect())?);
         sleep(PAUSE * 4);

@@ -8,6 +8,7 @@ use super::requests::{Command, executed, numbers, request, transaction};
 use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::queues::{Call, QueueOperation, Reply};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Shared, remember};
 
 const QUEUES: usize = 2;
@@ -26,7 +27,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<QueueOpera
             _ => Call::Move,
         };
         next += 1;
-        (format!("queue{round}:{}", lots.random_range(0..QUEUES)), call)
+        (format!("{TAG}queue{round}:{}", lots.random_range(0..QUEUES)), call)
     });
     ask_in_turn(&mut client, calls, ask)
 }
@@ -40,7 +41,7 @@ fn ask(client: &mut Client, key: &str, call: &Call) -> Result<Option<QueueOperat
     let command = |words| Command { database: 0, words };
     let requests = match call {
         Call::Push(element) => vec![request(&format!("RPUSH {key} {element}"))],
-        Call::Pop => vec![request(&format!("BLPOP none {key} 0.5"))],
+        Call::Pop => vec![request(&format!("BLPOP {TAG}none {key} 0.5"))],
         Call::Move => vec![request(&format!("BLMOVE {key} {key}:moved LEFT RIGHT 0.5"))],
         Call::Look => {
             transaction(&[command(format!("LRANGE {key} 0 -1")), command(format!("LRANGE {key}:moved 0 -1"))])

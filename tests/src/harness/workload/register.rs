@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::register::{Call, RegisterOperation, Reply};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Shared, remember};
 
 /// Registers that are in use at the same time.
@@ -47,7 +48,7 @@ impl Iterator for RegisterCalls {
             17 | 18 => Call::Del,
             _ => Call::GetDel,
         };
-        Some((format!("r{}:{register}", self.round), call))
+        Some((format!("{TAG}r{}:{register}", self.round), call))
     }
 }
 

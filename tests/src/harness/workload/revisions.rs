@@ -9,6 +9,7 @@ use super::requests::{Command, each, executed, numbers, replies, transaction};
 use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::revisions::{Call, Reply, RevisionOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Client, Shared, remember};
 
 /// Counters, each in a database of its own.
@@ -18,7 +19,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<RevisionOp
     let mut client = Client::new(shared, number, None);
     let (mut lots, mut history) = (lots(shared.seed, number), Vec::new());
     while shared.goes_on() {
-        let key = format!("revised{}:{}", shared.round, lots.random_range(0..COUNTERS));
+        let key = format!("{TAG}revised{}:{}", shared.round, lots.random_range(0..COUNTERS));
         if let Some(looked) = look(&mut client, &key)? {
             let seen = looked.reply().copied();
             history.push(looked);

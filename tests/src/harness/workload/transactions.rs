@@ -10,6 +10,7 @@ use super::requests::{Command, each, executed, numbers, read_under_watch, transa
 use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::transactions::{Call, Reply, Step, TransactionOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Answer, Client, Shared, remember};
 
 /// Lists of a group.
@@ -25,7 +26,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<Transactio
     let calls = (0..).map(|turn| {
         // Elements are unique across clients.
         let first = i64::from(number) * 10_000_000 + turn * 10;
-        (format!("t{round}:{}", turn / CALLS), draw(&mut lots, first))
+        (format!("{TAG}t{round}:{}", turn / CALLS), draw(&mut lots, first))
     });
     ask_in_turn(&mut client, calls, ask)
 }

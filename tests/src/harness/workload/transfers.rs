@@ -8,6 +8,7 @@ use super::requests::{Command, each, executed, numbers, read_under_watch, transa
 use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::transfers::{Call, TransferOperation};
+use crate::harness::client::TAG;
 use crate::harness::client::{Answer, Client, Shared, remember};
 
 const ACCOUNTS: usize = 5;
@@ -15,7 +16,7 @@ const ACCOUNTS: usize = 5;
 /// A client of accounts.
 pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<TransferOperation> {
     let mut client = Client::new(shared, number, None);
-    let (mut lots, key) = (lots(shared.seed, number), format!("account{}", shared.round));
+    let (mut lots, key) = (lots(shared.seed, number), format!("{TAG}account{}", shared.round));
     let calls = std::iter::repeat_with(|| {
         let (from, to) = (lots.random_range(0..ACCOUNTS), lots.random_range(1..ACCOUNTS));
         let (amount, is_watched) = (lots.random_range(1..100), lots.random_bool(0.3));

@@ -43,9 +43,9 @@ pub(super) enum Write<'a> {
     Rename(Blob<'a>),
     MoveTo(u8),
     StringPut(Blob<'a>, Option<u64>),
-    StringWrite(u64, Blob<'a>),
+    StringPatch(u64, Blob<'a>),
     HashPut(Blob<'a>, Blob<'a>),
-    HashWrite(Blob<'a>, Blob<'a>),
+    HashUpdate(Blob<'a>, Blob<'a>),
     HashSetDeadline(Blob<'a>, Option<u64>),
     HashReap(u64),
     HashRemove(Blob<'a>),
@@ -115,9 +115,9 @@ impl<'a> Change<'a> {
             Write::Rename(to) => keyspace.rename(key, to.0),
             Write::MoveTo(database) => keyspace.move_to(key, database),
             Write::StringPut(value, deadline) => keyspace.string_put(key, value.0, shift.deadline(deadline)),
-            Write::StringWrite(offset, bytes) => keyspace.string_write(key, offset, bytes.0),
+            Write::StringPatch(offset, bytes) => keyspace.string_write(key, offset, bytes.0),
             Write::HashPut(field, value) => keyspace.hash_put(key, field.0, value.0).map(drop),
-            Write::HashWrite(field, value) => keyspace.hash_write(key, field.0, value.0).map(drop),
+            Write::HashUpdate(field, value) => keyspace.hash_write(key, field.0, value.0).map(drop),
             Write::HashSetDeadline(field, deadline) => {
                 keyspace.hash_set_deadline(key, field.0, shift.deadline(deadline))
             }

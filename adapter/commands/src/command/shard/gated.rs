@@ -257,9 +257,9 @@ impl KeyspaceMut for Gated<&mut dyn KeyspaceMut> {
         fn reap() -> bool = Write::Reap;
         fn set_deadline(deadline: Option<u64>) -> () = Write::SetDeadline(deadline);
         fn string_put(value: &[u8], deadline: Option<u64>) -> () = Write::StringPut(Blob(value), deadline);
-        fn string_write(offset: u64, bytes: &[u8]) -> () = Write::StringWrite(offset, Blob(bytes));
+        fn string_write(offset: u64, bytes: &[u8]) -> () = Write::StringPatch(offset, Blob(bytes));
         fn hash_put(field: &[u8], value: &[u8]) -> bool = Write::HashPut(Blob(field), Blob(value));
-        fn hash_write(field: &[u8], value: &[u8]) -> bool = Write::HashWrite(Blob(field), Blob(value));
+        fn hash_write(field: &[u8], value: &[u8]) -> bool = Write::HashUpdate(Blob(field), Blob(value));
         fn hash_set_deadline(field: &[u8], deadline: Option<u64>) -> () =
             Write::HashSetDeadline(Blob(field), deadline);
         fn hash_reap(limit: u64) -> u64 = Write::HashReap(limit);

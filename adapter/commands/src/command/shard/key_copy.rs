@@ -144,7 +144,7 @@ impl KeyCopy {
         let chunk = view.string_range(&self.key, from, part.limit as u64)?;
         part.push(match from {
             0 => Write::StringPut(Blob(&chunk), self.meta.deadline),
-            _ => Write::StringWrite(from, Blob(&chunk)),
+            _ => Write::StringPatch(from, Blob(&chunk)),
         });
         let end = from + chunk.len() as u64;
         part.rest = at(end).filter(|_| !chunk.is_empty() && end < self.meta.len);
