@@ -39,6 +39,8 @@ class Rendering(unittest.TestCase):
             ("kiwi.enabled=true", "kiwi.image.repository and kiwi.image.tag"),
             ("replicaCount=0", "replicaCount"),
             ("replicas=5", "replicas"),
+            ("shardOf=db", "give all shards one auth.existingSecret"),
+            ("shardOf=db,auth.existingSecret=own,tls.enabled=true", "tls.existingSecret from one CA"),
             ("config.cluster.size=5", "config.cluster.size is set by the chart"),
             ("config.listen.password=x", "use auth.existingSecret"),
             (",".join([*KIWI, "kiwi.config.binding=0.0.0.0"]), "kiwi.config.binding is set by the chart"),
@@ -208,6 +210,23 @@ class Installed(unittest.TestCase):
         self.restart_all("maintenance=false")
         release.settle(3)
         self.finish(writer)
+
+    def test_a_second_release_becomes_a_shard(self) -> None:
+        release = self.prepare("shards")
+        release.install("replicaCount=1")
+        release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
+        release.settle(1)
+        first = release.ready()[0]
+        self.assertEqual(release.ask(first, "MSET", "a", "1", "b", "2"), "OK")
+        values = f"--set=image.repository={PROXY_IMAGE},replicaCount=1,shardOf={NAME}"
+        notes = self.api.tool("helm", "install", "second", CHART, "--namespace", "shards", values)
+        second = wait_for("the second release", lambda: release.kubelet.endpoints("second-kiwi-raft"))[0]["addresses"][0]
+        for line in (line for line in notes.splitlines() if " ctl shard " in line):
+            container = release.kubelet.pods["second-kiwi-raft-0"].containers["raft-proxy"]
+            done = container.execute(shlex.split(line.partition(" -- ")[2]))
+            self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual([release.ask(address, "DBSIZE") for address in (first, second)], ["1", "1"])
+        self.has_passed = True
 
     def test_kiwi_with_tls_and_an_existing_secret(self) -> None:
         release = self.prepare("kiwi")

@@ -36,6 +36,9 @@ kiwi:
   resources:
     requests: { cpu: 500m, memory: 2Gi }
 
+# The StatefulSet of another release in this namespace, which this one is to join as a shard.
+shardOf: ""
+
 auth:
   # A Secret with the keys `password` and `cluster-secret`, and during a rotation `other-secret`.
   # Empty to have random ones generated.

@@ -103,7 +103,8 @@ fn idle_records(world: &World) -> Option<[Arc<Ownership>; 2]> {
         all.iter().all(|record| record.state == State::Idle && *record == all[0]).then(|| Arc::clone(&all[0]))
     });
     let both = [one?, other?];
-    (both.iter().map(|record| record.slots().iter().count()).sum::<usize>() == usize::from(SLOTS)).then_some(both)
+    (both.iter().map(|record| record.slots().iter().count()).sum::<usize>() == usize::from(SLOTS))
+        .then_some(both)
 }
 
 fn has_come(world: &World, source: usize, moment: Moment) -> bool {

@@ -15,6 +15,7 @@ mod probe;
 mod rates;
 mod redisraft;
 mod scaling;
+mod shards;
 mod stalls;
 mod table;
 mod template;
@@ -70,6 +71,8 @@ enum Part {
     Vectors,
     /// CPU time of BF.ADD on a filter of 100 MB, relative to one of 1 MB.
     Bloom,
+    /// CPU time per command by the number of shards, and a move beside a restore and beside Valkey 9.
+    Shards,
 }
 
 /// The options of `--targets`.
@@ -97,7 +100,7 @@ pub(crate) struct Selection {
     /// bullmq: jobs per round [default: 20000, short: 3000]
     #[arg(long)]
     jobs: Option<u64>,
-    /// large: GB of data [default: 10, short: 1]
+    /// large: GB of data [default: 10, short: 1]; shards: the same [default: 1, short: 0.1]
     #[arg(long)]
     data_gb: Option<f64>,
     /// large: the memory budget in MiB [default: 1024, short: 256]
@@ -106,7 +109,7 @@ pub(crate) struct Selection {
     /// stalls: MB of the large string [default: 500, short: 100]
     #[arg(long)]
     string_mb: Option<usize>,
-    /// stalls: arguments of a large command, and elements of a copied collection [default: 1000000, short: 200000]
+    /// stalls, shards: arguments of a large command, and elements of a copied collection [default: 1000000, short: 200000]
     #[arg(long)]
     arguments: Option<u64>,
     /// A node option, as in storage.record_cache_bytes=16MiB; may be repeated
@@ -213,6 +216,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Vectors) {
         vectors::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Shards) {
+        shards::measure(&plan, &mut table);
     }
     let is_complete = table.finish();
     let quietness = others.exit_code();

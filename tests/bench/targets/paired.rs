@@ -9,7 +9,7 @@ use super::rates::{ROWS, Row, Sample, prepare, sample};
 use super::table::{Bound, Measured, Table, figure};
 use super::{Plan, applications};
 use crate::report::median;
-use crate::systems::Systems;
+use crate::systems::{System, Systems};
 
 /// A node takes up the option at its next comparison.
 const COMPARISON_INTERVAL: Duration = Duration::from_millis(1100);
@@ -37,7 +37,7 @@ pub(super) fn effects(plan: &Plan, table: &mut Table) {
             std::thread::sleep(COMPARISON_INTERVAL);
             round % 2
         };
-        table.row(row.name, Bound::AtMost(3.0), take_pairs(plan, row, &systems, select).map(summarize));
+        table.row(row.name, Bound::AtMost(3.0), take_pairs(plan, row, systems.all(), select).map(summarize));
     }
 }
 
@@ -49,34 +49,43 @@ pub(super) fn baseline(plan: &Plan, program: &Path, table: &mut Table) {
     );
     let binary = tests::cluster::binary();
     for row in ROWS.iter().copied().chain(applications::rows()).filter(|row| plan.includes(row.name)) {
-        // The cluster that starts first takes less CPU time, so each binary has both places.
-        let at = |place: usize| {
+        let start = |place: usize| {
             let mut programs = [program; 2];
             programs[place] = &binary;
-            take_pairs(plan, &row, &Systems::of_programs(programs, &plan.settings()), |_| place)
+            Systems::of_programs(programs, &plan.settings())
         };
-        let pairs = at(0).and_then(|early| Ok(zip(early, at(1)?).flat_map(<[Pair; 2]>::from).collect()));
-        table.row(row.name, Bound::AtMost(3.0), pairs.map(summarize));
+        table.row(row.name, Bound::AtMost(3.0), in_both_places(plan, &row, start, Systems::all));
     }
+}
+
+/// Compares two systems. The one that starts first takes less CPU time, so `start` is told which one gets the change.
+pub(super) fn in_both_places<S>(
+    plan: &Plan,
+    row: &Row,
+    start: impl Fn(usize) -> S,
+    systems: impl Fn(&S) -> &[System],
+) -> Result<Measured, String> {
+    let at = |place: usize| take_pairs(plan, row, systems(&start(place)), |_| place);
+    Ok(summarize(zip(at(0)?, at(1)?).flat_map(<[Pair; 2]>::from).collect()))
 }
 
 /// `select` returns which of the two systems has the change in a round.
 fn take_pairs(
     plan: &Plan,
     row: &Row,
-    systems: &Systems,
+    systems: &[System],
     select: impl Fn(usize) -> usize,
 ) -> Result<Vec<Pair>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut pairs = Vec::new();
     for round in 0..plan.rounds(120, 6) {
         if row.needs_setup(round) {
-            systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
+            systems.iter().try_for_each(|system| prepare(system.port(), row.setup))?;
             // Otherwise the system that was filled last would pay for its flushes.
-            settle(&Vec::from_iter(systems.all().iter().flat_map(|system| system.pids.clone())));
+            settle(&Vec::from_iter(systems.iter().flat_map(|system| system.pids.clone())));
         }
         let changed = select(round);
-        let run = |at: usize| sample(&systems.all()[at], row, plan.sample_time(1.0, 0.6), round);
+        let run = |at: usize| sample(&systems[at], row, plan.sample_time(1.0, 0.6), round);
         // The sample that starts first runs under other conditions, so the two take turns.
         let first = (changed + round) % 2;
         let (early, late) = runtime.block_on(async { tokio::try_join!(run(first), run(1 - first)) })?;

@@ -2,7 +2,7 @@
 //!
 //! Semicolons separate commands and spaces separate arguments. `{name}` is a variable, unlike `{}`. The text between `<<` and `>>`
 //! is repeated for each element of a range, with the element in `{e}`. `{500 bytes}` is a value of that length, which the
-//! variable `any` chooses.
+//! variable `any` chooses. `{#a}` is the hash tag `{a}`.
 
 use std::ops::Range;
 
@@ -19,7 +19,9 @@ pub(super) fn substitute(template: &str, out: &mut String, mut value_of: impl Fn
         out.push_str(text);
         match name.strip_suffix(" bytes") {
             Some(bytes) => out.push_str(data::text(bytes.parse().unwrap(), value_of("any"))),
-            None if name.is_empty() => out.push_str("{}"),
+            None if name.is_empty() || name.starts_with('#') => {
+                out.extend(["{", name.trim_start_matches('#'), "}"])
+            }
             None => out.push_str(itoa::Buffer::new().format(value_of(name))),
         }
         rest = tail;

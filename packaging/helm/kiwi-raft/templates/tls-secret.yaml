@@ -1,4 +1,5 @@
 {{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+{{- if .Values.shardOf }}{{ fail "shardOf: with TLS, all shards need a tls.existingSecret from one CA" }}{{ end }}
 {{- $name := include "kiwi-raft.tlsSecret" . }}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data }}
 {{- if not $data }}
