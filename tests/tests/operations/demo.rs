@@ -1,4 +1,4 @@
-//! `raft-proxy demo` on Kiwis and on a plug-in storage.
+//! `raft-proxy demo` on Kiwis, on a plug-in storage, and with shards.
 
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -91,4 +91,24 @@ fn a_demo_runs_on_a_registered_storage() {
     assert_eq!(ask(&mut connect(port + 2), "GET n"), Ok(1));
     assert_eq!(ask::<Vec<String>>(&mut connect(port), "CONFIG GET storage.kind").unwrap()[1], "redb");
     demo.interrupt();
+}
+
+#[test]
+fn a_demo_with_shards_divides_the_slots_and_keeps_them_over_a_restart() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    for round in 1..=2 {
+        let mut command = Command::new(binary());
+        command
+            .args(["demo", "--shards", "3", "--nodes", "1", "--port", &port.to_string(), "--dir"])
+            .arg(dir.path());
+        let mut demo = Parent(command.stdout(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap());
+        let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("Ctrl-C")));
+        for (key, own) in ["b", "c", "a"].into_iter().zip(port..) {
+            assert_eq!(ask(&mut connect(own), &format!("INCR {key}")), Ok(round));
+        }
+        let elsewhere = ask::<i64>(&mut connect(port), "GET a").unwrap_err();
+        assert_eq!(elsewhere.redirect_node(), Some((&*format!("127.0.0.1:{}", port + 2), 15495)));
+        demo.interrupt();
+    }
 }

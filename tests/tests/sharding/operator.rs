@@ -177,3 +177,19 @@ fn valkeys_commands_move_slots() {
     assert!(client.ask("CLUSTER GETSLOTMIGRATIONS").contains("\"state\", \"cancelled\""));
     resume(&target);
 }
+
+#[test]
+fn the_metrics_follow_a_move() {
+    let source = Cluster::prepare_beside_others(&[Embedded], &[]).with_http().formed();
+    let mut target = group(&[Embedded], &[]);
+    let read = || {
+        ["shards", "shard_slots", "shard_moving_slots"]
+            .map(|name| source.metric(0, &format!("raft_proxy_{name}")))
+    };
+    join(&source, &target);
+    stop_move_at("shard-seal", &source, &mut target);
+    assert_eq!(read(), [2.0, 16384.0, 8192.0]);
+    resume(&target);
+    wait_until_idle(&source);
+    assert_eq!(read(), [2.0, 8192.0, 0.0]);
+}
