@@ -27,6 +27,7 @@ impl BuildHasher for BytesHash {
 pub struct BytesHasher(u64);
 
 impl Hasher for BytesHasher {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
         self.0 = xxh3_64_with_seed(bytes, self.0);
     }

@@ -115,7 +115,12 @@ impl Requests {
 
     /// The arguments of a command, its name first; there is at least the name.
     pub fn args(&self, index: usize) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.ranges(index).iter().map(|(start, end)| &self.bytes[*start..*end])
+        self.args_from(index, 0)
+    }
+
+    /// The same, without the first `from`.
+    pub fn args_from(&self, index: usize, from: usize) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.ranges(index)[from..].iter().map(|(start, end)| &self.bytes[*start..*end])
     }
 
     /// The arguments of a command as parts of the read buffer.

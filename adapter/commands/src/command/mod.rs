@@ -63,6 +63,7 @@ mod wrappers;
 mod zset;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{Hash, Hasher};
 use std::ptr;
 use std::sync::LazyLock;
 
@@ -128,8 +129,24 @@ pub(crate) static GROUPS: &[&[Spec]] = &[
     eviction::COMMANDS,
 ];
 
-static BY_NAME: LazyLock<HashMap<&'static [u8], &'static Spec, BytesHash>> =
-    LazyLock::new(|| all().map(|spec| (spec.name.as_bytes(), spec)).collect());
+static BY_NAME: LazyLock<HashMap<Name<'static>, &'static Spec, BytesHash>> =
+    LazyLock::new(|| all().map(|spec| (Name(spec.name.as_bytes()), spec)).collect());
+
+/// A command's name, in any case.
+#[derive(Eq)]
+struct Name<'a>(&'a [u8]);
+
+impl PartialEq for Name<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.eq_ignore_ascii_case(other.0)
+    }
+}
+
+impl Hash for Name<'_> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.0.iter().fold(0, |sum: u64, byte| sum.rotate_left(7) ^ u64::from(byte | 0x20)));
+    }
+}
 
 /// The longest name that the table may hold.
 const MAX_NAME_LEN: usize = 32;
@@ -154,11 +171,10 @@ fn is_own(spec: &Spec) -> bool {
 
 /// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    let mut lower = [0; MAX_NAME_LEN];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    BY_NAME.get(&*lower).copied()
+    if name.len() > MAX_NAME_LEN {
+        return None;
+    }
+    BY_NAME.get(&Name(name)).copied()
 }
 
 /// A command, with its parent if it is a subcommand.

@@ -55,7 +55,7 @@ impl ReadCall {
 
     /// The arguments of the command itself.
     pub(super) fn borrowed_args(self, requests: &Requests) -> SmallVec<&[u8], 8> {
-        requests.args(self.request).skip(self.before).collect()
+        requests.args_from(self.request, self.before).collect()
     }
 }
 
