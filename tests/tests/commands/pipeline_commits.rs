@@ -120,16 +120,16 @@ fn info_counts_the_keys_at_its_place_in_the_entry() {
         for index in both(&cluster) {
             let mut client = cluster.client(index);
             assert_eq!(client.ask("FLUSHALL"), "+OK");
-            let text = "INFO keyspace;SET a 1 EX 9000;INFO;DEL a first;INFO keyspace;INFO cpu;";
+            let text = "INFO keyspace;SET a 1 EX 9000;INFO;DEL a;INFO keyspace;INFO cpu;";
             let (replies, is_one) = in_one_entry(&mut client, text);
             let counts = |reply: &Frame| {
                 let text = String::from_utf8_lossy(reply.bytes().unwrap());
                 text.split_once("# Keyspace").unwrap().1.trim().to_owned()
             };
-            let expected = ["db0:keys=1,expires=0,avg_ttl=0", "db0:keys=2,expires=1,avg_ttl=0", ""];
-            assert_eq!([0, 2, 4].map(|at| counts(&replies[at])), expected);
+            let line = |(keys, expires)| format!("db0:keys={keys},expires={expires},avg_ttl=0");
+            assert_eq!([0, 2, 4].map(|at| counts(&replies[at])), [(1, 0), (2, 1), (1, 0)].map(line));
             assert!(is_one);
-            assert_eq!(counts(&client.call(&[b"INFO", b"keyspace"])), expected[0]);
+            assert_eq!(counts(&client.call(&[b"INFO", b"keyspace"])), line((2, 0)));
         }
         cluster.assert_equal_digests();
     });
