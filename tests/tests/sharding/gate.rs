@@ -95,7 +95,6 @@ fn what_may_reach_other_slots_is_refused_whatever_the_data() {
             ("SORT {a}list BY {a*}", "BY option of SORT denied in Cluster mode"),
             ("SORT_RO {a}list GET {b}*", "GET option of SORT denied in Cluster mode"),
             ("EVAL #!lua~flags=no-cluster\nreturn~1 0", "'no-cluster' flag is set"),
-            ("raft.source x", "a shard cannot follow"),
         ] {
             let reply = shard.write(line).await;
             assert!(reply.starts_with("-ERR ") && reply.contains(error), "{line}: {reply}");

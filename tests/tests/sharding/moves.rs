@@ -264,7 +264,7 @@ impl Listener for Notifications {
     }
 
     fn hear(&self, events: &[Event]) {
-        self.0.lock().unwrap().extend_from_slice(events);
+        self.0.lock().unwrap().extend(events.iter().filter(|event| **event != Event::Slots).cloned());
     }
 }
 

@@ -172,6 +172,7 @@ fn valkeys_commands_move_slots() {
         ),
         ("CLUSTER CANCELSLOTMIGRATIONS", "-ERR No migrations ongoing"),
     ]);
+    source.run(0, "SET a 1");
     stop_move_at("shard-parcel", &source, &mut target);
     client.check(&[("CLUSTER CANCELSLOTMIGRATIONS", "+OK")]);
     assert!(client.ask("CLUSTER GETSLOTMIGRATIONS").contains("\"state\", \"cancelled\""));
