@@ -112,8 +112,7 @@ fn a_move_survives_the_loss_of_both_leaders() {
     assert_eq!(slots(&target), UPPER, "{}", status(&source, source.leader()));
 
     source.launch(first);
-    source.wait_until_ready(first);
-    source.settle();
+    source.assert_equal_digests();
     for index in 0..3 {
         source.client(index).check(&[("DBSIZE", ":0"), ("GET {a}0", &moved(15495, &target))]);
     }

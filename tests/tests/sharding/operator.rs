@@ -70,11 +70,7 @@ fn bad_input_is_refused_and_changes_nothing() {
     second.run(0, "SET k v");
     assert_exits(&ctl(&first, &add), 1, "the new shard is not empty");
     second.client(0).check(&[("MSET a 1 b 1", "+OK"), ("FLUSHALL", "+OK")]);
-    let mut stranger = Cluster::prepare_beside_others(&[Embedded], &[]);
-    stranger.nodes[0]
-        .environment
-        .push(("RAFT_PROXY_CLUSTER_SECRET".to_owned(), "another secret of some length".to_owned()));
-    let stranger = stranger.formed();
+    let stranger = group(&[Embedded], &[("cluster.secret", "another-secret-of-the-tests")]);
     assert_exits(&ctl(&first, &format!("shard add {}", stranger.address(0))), 1, "secret");
     assert_exits(&ctl(&first, &format!("shard add {}", first.address(0))), 1, "is a member of this shard");
     (0..2).for_each(|_| drop(succeeded(ctl(&first, &add))));
@@ -183,10 +179,7 @@ fn valkeys_commands_move_slots() {
 fn the_metrics_follow_a_move() {
     let source = Cluster::prepare_beside_others(&[Embedded], &[]).with_http().formed();
     let mut target = group(&[Embedded], &[]);
-    let read = || {
-        ["shards", "shard_slots", "shard_moving_slots"]
-            .map(|name| source.metric(0, &format!("raft_proxy_{name}")))
-    };
+    let read = || ["shards", "shard_slots", "shard_moving_slots"].map(|name| source.metric(0, name));
     join(&source, &target);
     stop_move_at("shard-seal", &source, &mut target);
     assert_eq!(read(), [2.0, 16384.0, 8192.0]);

@@ -38,8 +38,19 @@ impl Fence {
     pub(super) fn probe(sources: &mut Sources) -> Result<(bool, Self), Failure> {
         let works = |reply: Value| !matches!(reply, Value::Error(_));
         if sources.is_proxy {
+            let (key, mut reply) = (missing_key(), None);
+            // Only the shard that has the key's slot answers.
+            for source in &mut sources.servers {
+                if reply
+                    .as_ref()
+                    .is_none_or(|reply| matches!(reply, Value::Error(error) if error.starts_with("MOVED")))
+                {
+                    reply = Some(source.try_call(&["DEL", &key])?);
+                }
+            }
+            let Some(reply) = reply else { return Ok((false, Self::None)) };
             let source = &mut sources.servers[0];
-            let was_closed = match source.try_call(&["DEL", &missing_key()])? {
+            let was_closed = match reply {
                 Value::Error(error) if error.starts_with("READONLY") => true,
                 Value::Error(_) => return Ok((false, Self::None)),
                 _ => false,
