@@ -207,8 +207,12 @@ pub(crate) async fn key_count(handle: &::raft::Handle) -> u64 {
 /// The number, key count and expiring key count of each non-empty client database.
 pub(super) async fn databases(shared: &Shared) -> Vec<[i64; 3]> {
     let mut databases = all_databases(&shared.handle).await;
-    databases.retain(|[number, ..]| *number < i64::from(MAX_DATABASES));
+    databases.retain(is_of_clients);
     databases
+}
+
+fn is_of_clients([number, ..]: &[i64; 3]) -> bool {
+    *number < i64::from(MAX_DATABASES)
 }
 
 /// The number of cached scripts. Their bodies are not read, because an external storage may be unresponsive.
@@ -240,7 +244,7 @@ pub(crate) fn key_counts(reply: Reply) -> Option<Box<[[i64; 3]]>> {
 }
 
 fn keyspace(counts: &[[i64; 3]], text: &mut String) {
-    for [number, keys, deadlines] in counts.iter().filter(|[number, ..]| *number < i64::from(MAX_DATABASES)) {
+    for [number, keys, deadlines] in counts.iter().copied().filter(is_of_clients) {
         let _ = write!(text, "db{number}:keys={keys},expires={deadlines},avg_ttl=0\r\n");
     }
 }
