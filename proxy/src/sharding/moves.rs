@@ -43,7 +43,7 @@ pub(crate) async fn begin(shared: &Shared, slots: Slots, target: ShardId) -> Out
     if record.state == State::Idle && record.others().any(|(id, _)| id == target) {
         let answers = report::ask(&shared.handle, &shared.config, &record, target).await;
         let free = answers.leader.ok_or(Stop::text("CLUSTERDOWN the target has no leader"))?.free_bytes;
-        if report::data_bytes(&shared.handle) > free {
+        if shared.handle.adapter().live_bytes().is_none_or(|all| all > free) {
             let sizes = sizes(shared).await?;
             let bytes: u64 = slots.iter().filter_map(|slot| sizes.get(&slot)).map(|size| size.bytes).sum();
             if bytes > free {

@@ -65,7 +65,7 @@ impl Report {
 }
 
 /// The logical size if the storage knows it, or else that of its files.
-pub(super) fn data_bytes(handle: &Handle) -> u64 {
+fn data_bytes(handle: &Handle) -> u64 {
     handle.adapter().live_bytes().unwrap_or_else(|| handle.adapter().data_bytes())
 }
 

@@ -10,6 +10,7 @@ use tests::ask::{retry, wait_for};
 use tests::cli::{run, succeeded};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
+use tests::process::hangs;
 
 /// The slots of the keys `a` (15495) and `b` (3300).
 pub(crate) const UPPER: &str = "8192-16383";
@@ -64,14 +65,11 @@ pub(crate) fn stop_move_at(step: &str, source: &Cluster, target: &mut Cluster) {
     target.launch_with_failpoint(0, step);
     target.leader();
     source.run(source.leader(), &begin);
-    target.wait_for_log(0, "this process stops itself");
+    wait_for(step, || hangs(target.pid(0)));
 }
 
 pub(crate) fn resume(target: &Cluster) {
-    wait_for("the node to go on", || {
-        target.signal(0, Signal::SIGCONT);
-        target.log(0).contains("this process goes on")
-    });
+    target.signal(0, Signal::SIGCONT);
 }
 
 pub(crate) fn wait_until_idle(cluster: &Cluster) {
