@@ -8,7 +8,7 @@ use adapter::command::blocking::Wait;
 use adapter::command::resolve;
 use adapter::command::shard::slot_of;
 use adapter::shard::is_refusal;
-use adapter::{CommandBuffer, Reply};
+use adapter::{CommandBuffer, Reply, failpoint};
 use bytes::Bytes;
 use raft::Handle;
 use raft::proxies::Unanswered;
@@ -75,6 +75,7 @@ impl Blocked {
 
     fn restore(&self, calls: Vec<Call>) {
         if !calls.is_empty() {
+            failpoint::reached("put-back");
             let handle = self.handle.clone();
             self.in_flight.spawn(async move {
                 if let Err(error) = run_all(&handle, calls).await {

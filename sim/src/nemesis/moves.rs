@@ -19,7 +19,7 @@ use crate::world::{SHARDS, World};
 
 const MOVES: usize = 5;
 /// How long an operator waits for one node, and the faults for their stage.
-const PATIENCE: Duration = Duration::from_secs(3);
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A fault that lasts this long makes the source give up.
 const LONG_FAULT: Duration = Duration::from_secs(12);
 
@@ -88,7 +88,7 @@ fn ask(world: &mut World, shard: usize, change: ShardChange) -> Result<bool> {
         node.read_barrier(conf::Consistency::Linearizable, 0).await.is_ok()
             && node.change_shard(change).await.is_ok()
     };
-    let task = world.spawn(async move { cluster.ask(slot, PATIENCE, change).await });
+    let task = world.spawn(async move { cluster.ask(slot, STEP_TIMEOUT, change).await });
     Ok(world.join("an operator", task)? == Outcome::Ok(true))
 }
 
@@ -127,7 +127,7 @@ fn has_come(world: &World, source: usize, moment: Moment) -> bool {
 fn strike(world: &mut World, source: usize) -> Result<()> {
     let moments = [Moment::Copying, Moment::Frozen, Moment::Sealed, Moment::Released, Moment::Active];
     let moment = moments.choose(&mut world.random).copied().unwrap_or(Moment::Copying);
-    let deadline = world.trace.now() + PATIENCE;
+    let deadline = world.trace.now() + STEP_TIMEOUT;
     while !has_come(world, source, moment) && world.trace.now() < deadline {
         world.tick()?;
     }

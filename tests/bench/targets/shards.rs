@@ -31,7 +31,7 @@ const ROWS: [Row; 3] = [
 ];
 /// All slots but that of `b`.
 const MOVING: &str = "0 3299 3301 16383";
-const PATIENCE: Duration = Duration::from_secs(3600);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Clusters of three nodes, each with its leader.
 struct Shards(Vec<(Cluster, System)>);
@@ -124,7 +124,7 @@ fn move_slots(source: u16, target: u16) -> f64 {
     let name = String::from_utf8_lossy(name.bytes().unwrap());
     Client::connect(source)
         .check(&[(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE {MOVING} NODE {name}"), "+OK")]);
-    wait_within(PATIENCE, "the move", || target.ask("EXISTS a").starts_with(':'));
+    wait_within(MOVE_TIMEOUT, "the move", || target.ask("EXISTS a").starts_with(':'));
     began.elapsed().as_secs_f64()
 }
 
@@ -224,7 +224,10 @@ fn bystanders(plan: &Plan, keys: u64) -> Result<Measured, String> {
     let (before, ports) = (rate(3.0, 0)?, [0, 1].map(|at| shards.port(at)));
     scope(|scope| {
         let moving = scope.spawn(|| move_slots(ports[0], ports[1]));
-        let rates = (1..).map_while(|round| Some(rate(0.25, round)).filter(|_| !moving.is_finished()));
+        let rates = (1..).map_while(|round| {
+            let sampled = rate(0.25, round);
+            (!moving.is_finished()).then_some(sampled)
+        });
         let rates = rates.collect::<Result<Vec<_>, _>>()?;
         if rates.is_empty() {
             return Err("the move is too short".to_owned());

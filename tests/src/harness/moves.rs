@@ -15,7 +15,7 @@ use crate::differential::resp::Frame;
 
 /// The pause between two looks at the shards, in which the clients find their slot.
 const PAUSE: Duration = Duration::from_millis(250);
-const PATIENCE: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a shard says about itself.
 struct Shard {
@@ -86,7 +86,7 @@ pub(super) fn keep_moving(shared: &Arc<Shared>) -> JoinHandle<Result<usize>> {
         for turn in (0..).take_while(|_| shared.goes_on()) {
             let members = shared.members.read().map(|members| members.clone()).unwrap_or_default();
             let Some((_, address)) = members.get(turn % members.len().max(1)) else { continue };
-            let status = ask(*address, "RAFT.SHARD STATUS", PATIENCE).ok();
+            let status = ask(*address, "RAFT.SHARD STATUS", REPLY_TIMEOUT).ok();
             let Some(shard) = status.as_ref().and_then(Shard::of).filter(|shard| shard.is_idle) else {
                 sleep(PAUSE / 10);
                 continue;
@@ -98,7 +98,7 @@ pub(super) fn keep_moving(shared: &Arc<Shared>) -> JoinHandle<Result<usize>> {
                 moves += usize::from(owner.replace(shard.id.clone()).is_some_and(|last| last != shard.id));
                 sleep(PAUSE);
                 // A fault may refuse it.
-                let _ = ask(*address, &format!("RAFT.SHARD MOVE {slot} {}", shard.other), PATIENCE);
+                let _ = ask(*address, &format!("RAFT.SHARD MOVE {slot} {}", shard.other), REPLY_TIMEOUT);
             }
         }
         Ok(moves)

@@ -1,11 +1,15 @@
 //! What connected clients see of a move.
 
+use nix::sys::signal::Signal;
 use tests::ask::wait_for;
 use tests::engine::Engine::{Embedded, StandIn};
+use tests::process::hangs;
 use tests::raw::{Client, encode};
 
 use crate::fixture::MOVING;
-use crate::shards::{LOWER, UPPER, group, join, move_to, moved, pair, resume, stop_move_at, wait_until_idle};
+use crate::shards::{
+    LOWER, UPPER, group, id, join, move_to, moved, pair, resume, stop_move_at, wait_until_idle,
+};
 
 fn send(client: &mut Client, text: &str) {
     let request = |line: &str| encode(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
@@ -140,6 +144,28 @@ fn a_release_ends_whatever_waits_for_its_keys() {
     ]);
     assert_eq!(receive(&mut blocked[3], 1), ["[\"b\", \"job\"]"]);
     assert_eq!(receive(&mut subscriber, 1), ["[\"smessage\", \"b\", \"hello\"]"]);
+}
+
+#[test]
+fn an_undelivered_element_follows_its_key() {
+    let (mut source, target) = pair(&[Embedded; 3], &[Embedded]);
+    source.run(0, "RPUSH a first second");
+    source.kill_all();
+    (0..2).for_each(|index| source.launch_with_failpoint(index, "put-back"));
+    let leader = source.leader();
+    source.client(leader).check(&[("LLEN a", ":2")]);
+    // No node can lead without the leader's last entry, so the pop is applied after its client has given up.
+    source.signal(1 - leader, Signal::SIGSTOP);
+    assert!(!source.client(leader).try_ask("BLPOP a 0").is_ok_and(|reply| reply.contains("first")));
+    source.signal(1 - leader, Signal::SIGCONT);
+    wait_for("the put-back", || hangs(source.pid(leader)));
+
+    source.launch(2);
+    wait_for("another leader", || source.client(1 - leader).try_ask("SET b 1").is_ok_and(|it| it == "+OK"));
+    source.run(1 - leader, &format!("RAFT.SHARD MOVE {UPPER} {}", id(&target)));
+    wait_for("the move", || target.client(0).ask("LRANGE a 0 -1") == r#"["second"]"#);
+    source.signal(leader, Signal::SIGCONT);
+    wait_for("the element", || target.client(0).ask("LRANGE a 0 -1") == r#"["first", "second"]"#);
 }
 
 #[test]

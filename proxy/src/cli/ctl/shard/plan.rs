@@ -33,6 +33,7 @@ pub(super) fn even_out(loads: &[Load], leaving: Option<usize>) -> BTreeMap<(usiz
     if leaving.is_none() && excess.iter().all(|excess| excess.abs() * 100 <= share * TOLERANCE) {
         sources.clear();
     }
+    sources.retain(|at| excess[*at] > 0);
     sources.sort_by_key(|at| Reverse(excess[*at]));
     staying.sort_by_key(|at| excess[*at]);
     let mut moves = BTreeMap::<_, Vec<u16>>::new();
