@@ -2,9 +2,11 @@
 
 use adapter::command::shard::{SourceStep, Step};
 use adapter::shard::{Ownership, ShardId, Slots, Stage, State};
+use futures_util::future::join_all;
 
 use super::claim::Claim;
 use super::remote::{Remote, addresses_of};
+use super::task::MAP_INTERVAL;
 use super::{Group, ShardError, local};
 use crate::replica::Replica;
 
@@ -59,7 +61,12 @@ pub(crate) async fn change(replica: &Replica, change: ShardChange) -> Result<(),
             if added.id == record.id {
                 return Err(ShardError::Refused(format!("{address} is a member of this shard")));
             }
-            replica.step(Step::Learn(added.map)).await.map(drop)
+            let record = replica.step(Step::Learn(added.map)).await?;
+            // The next command may go to any shard. One that fails to answer learns it from the next exchange of maps.
+            let others = record.others().map(|(id, shard)| Remote::new(replica, id, addresses_of(shard)));
+            let tell = async |other: Remote| other.exchange(record.map.clone(), MAP_INTERVAL).await;
+            join_all(others.map(tell)).await;
+            Ok(())
         }
         ShardChange::Move(slots, target) => {
             record()?;

@@ -18,7 +18,7 @@ use crate::time::aligned_tick::beat;
 /// How often a node looks for a move to drive.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a leader exchanges maps with the other shards, unless its own entry has changed.
-const MAP_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const MAP_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a failure. It is short, because the slots may be unavailable meanwhile.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// A move that has made no progress for this long is cancelled, because writes to its slots may be waiting.

@@ -15,6 +15,7 @@ use super::{SLOW_SYNC, operator, pause};
 use crate::machine::disk::Condition;
 use crate::network::address;
 use crate::workload::Load;
+use crate::workload::client::Command;
 use crate::world::{SHARDS, World};
 
 const MOVES: usize = 5;
@@ -49,6 +50,12 @@ enum Fault {
 }
 
 pub(super) fn run(world: &mut World) -> Result<Load> {
+    // A new shard must be empty.
+    world.until("the probe's key to be deleted", |world| {
+        let (cluster, delete) = (Arc::clone(&world.cluster), Command::Write("DEL probe".to_owned()));
+        let task = world.spawn(async move { cluster.call(SHARDS[1].start, STEP_TIMEOUT, delete).await });
+        Ok(matches!(world.join("an operator", task)?, Outcome::Ok(_)).then_some(()))
+    })?;
     for change in [ShardChange::Enable, ShardChange::Add(address(SHARDS[1].start).to_string())] {
         world.until("two shards", |world| Ok(ask(world, 0, change.clone())?.then_some(())))?;
     }

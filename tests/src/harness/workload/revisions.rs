@@ -45,7 +45,7 @@ fn ask(client: &mut Client, key: &str, call: Call) -> Result<Option<RevisionOper
         Call::Raise { revision, to } => each(&[command(match to % 3 {
             0 => format!("RAFT.IF {key} {revision} SET {key} {to}"),
             1 => format!("RAFT.IF {key} {revision} THEN INCR {key}"),
-            _ => format!("RAFT.IF none 0 {key} {revision} SET {key} {to}"),
+            _ => format!("RAFT.IF {TAG}none 0 {key} {revision} SET {key} {to}"),
         })]),
     };
     let told = client.call_all(&requests);
