@@ -83,9 +83,9 @@ pub(super) fn run(world: &mut World) -> Result<Load> {
     Ok(load)
 }
 
-/// A shard's clock lags while it has no leader.
+/// A shard's clock lags while it has no leader. One that has restarted looks idle until it has replayed its last move.
 fn is_excusable(reason: &str) -> bool {
-    reason == ShardChange::CANCELLED || reason.starts_with("no progress") || reason.contains("clock")
+    [ShardChange::CANCELLED, "no progress", "clock", "still busy"].iter().any(|text| reason.contains(text))
 }
 
 /// Returns whether a node of the shard has confirmed the change.
