@@ -112,6 +112,10 @@ impl ReadViews {
         Ok(told)
     }
 
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.adapter.applied().position.index
+    }
+
     /// Whether a snapshot has been requested at `index`.
     pub(crate) fn is_awaited(&self, index: u64) -> bool {
         self.awaited().iter().any(|awaited| awaited.index == index)

@@ -3,6 +3,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `mover` | proposes the next steps of a move, in the source's log and in the target's |
+//! | `pace` | lets a move rest while clients write |
 //! | `local` | this node's shard: its steps, and the requests of other shards |
 //! | `remote` | another shard, reached on its Raft ports |
 //! | `admin` | an operator's changes |
@@ -13,6 +14,7 @@ pub(crate) mod admin;
 mod claim;
 pub(crate) mod local;
 mod mover;
+mod pace;
 pub(crate) mod remote;
 pub(crate) mod task;
 

@@ -10,6 +10,7 @@ use adapter::snapshot::{Digest, SliceStart};
 use adapter::{Keyspace, Snapshot, Stop};
 use tokio::time::{Instant, timeout};
 
+use super::pace::Pace;
 use super::{Group, ShardError};
 use crate::apply::read_view::ReadViews;
 use crate::host;
@@ -126,7 +127,8 @@ impl<'a> Mover<'a> {
         let sender = view.read(move |view| Sender::new(view, id, progress, token, limits)).await?;
         let sender = sender.ok_or_else(overtaken)?;
         let is_frozen = sender.is_frozen();
-        let (progress, bytes) = send(&mut view, sender, terms, receipt.progress.clone(), target).await?;
+        let (progress, bytes) =
+            send(self.views, &mut view, sender, terms, receipt.progress.clone(), target).await?;
         if is_frozen {
             let sealed = target.step(Step::Target(id, TargetStep::Seal(progress.synced))).await?;
             if Bug::ActivationWithoutRelease.is_planted() {
@@ -201,6 +203,7 @@ impl<'a> Mover<'a> {
 
 /// Sends the parcels of a round. Returns the target's progress after them, and their size.
 async fn send(
+    views: &ReadViews,
     view: &mut View,
     sender: Sender,
     terms: &Move,
@@ -212,7 +215,10 @@ async fn send(
     while let (Some(parcel), sender) = next {
         (progress, bytes) = (parcel.progress.clone(), bytes + parcel.changes.len());
         let receive = target.step(Step::Target(terms.id, TargetStep::Receive(parcel)));
-        let (after, following) = tokio::join!(biased; receive, view.read(read(sender)));
+        let both = async { tokio::join!(biased; receive, view.read(read(sender))) };
+        // Once only the tail is left, a rest would make it longer.
+        let (after, following) =
+            if progress.cursor == Cursor::End { both.await } else { Pace::COPY.take(views, both).await };
         if receipt_of(&after?, terms).is_none_or(|receipt| receipt.progress != progress) {
             return Err(overtaken());
         }

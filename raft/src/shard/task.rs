@@ -9,6 +9,7 @@ use adapter::shard::{Ownership, ShardId, Stage, State};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use super::pace::Pace;
 use super::remote::Remote;
 use super::{Group, Mover, ShardError, local};
 use crate::election::leadership::Route;
@@ -44,7 +45,9 @@ async fn drive_moves(replica: &Replica) {
             Some((record, State::Sending(terms, _))) if record.is_claimed_by(&replica.cluster_id) => {
                 mover.advance(record, Remote::refresh(&mut target, replica, &record.map, terms.target)).await
             }
-            Some((_, State::Purging(_))) => replica.step(Step::Purge).await.map(drop),
+            Some((_, State::Purging(_))) => {
+                Pace::PURGE.take(&replica.machine.read_views, replica.step(Step::Purge)).await.map(drop)
+            }
             _ => {
                 target = None;
                 beat(IDLE_INTERVAL).await;

@@ -73,7 +73,7 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
             };
             if plan.includes(&name) {
                 let measured = in_both_places(plan, row, start, |(_, leaders): &(Vec<_>, Vec<_>)| leaders);
-                table.row(&name, Bound::AtMost(5.0), measured);
+                table.row(&name, Bound::AtMost(if fewer == 0 { 15.0 } else { 5.0 }), measured);
             }
         }
     }
@@ -210,7 +210,7 @@ fn pause(plan: &Plan, fields: u64) -> Result<Measured, String> {
     })
 }
 
-/// The rate of unpipelined writes to the slot that stays, during a move and before it.
+/// The rate of unpipelined writes to the slot that stays, during a move with its deletion, and before it.
 fn bystanders(plan: &Plan, keys: u64) -> Result<Measured, String> {
     let (shards, row) = (Shards::start(plan, 2), &ROWS[2]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -223,7 +223,11 @@ fn bystanders(plan: &Plan, keys: u64) -> Result<Measured, String> {
     shards.settle();
     let (before, ports) = (rate(3.0, 0)?, [0, 1].map(|at| shards.port(at)));
     scope(|scope| {
-        let moving = scope.spawn(|| move_slots(ports[0], ports[1]));
+        let moving = scope.spawn(|| {
+            let (seconds, mut source) = (move_slots(ports[0], ports[1]), Client::connect(ports[0]));
+            wait_within(MOVE_TIMEOUT, "the deletion", || source.ask("RAFT.SHARD STATUS").contains("idle"));
+            seconds
+        });
         let rates = (1..).map_while(|round| {
             let sampled = rate(0.25, round);
             (!moving.is_finished()).then_some(sampled)
