@@ -10,7 +10,7 @@ use adapter::snapshot::{Digest, SliceStart};
 use adapter::{Keyspace, Snapshot, Stop};
 use tokio::time::{Instant, timeout};
 
-use super::pace::Pace;
+use super::pace::paced;
 use super::{Group, ShardError};
 use crate::apply::read_view::ReadViews;
 use crate::host;
@@ -218,7 +218,7 @@ async fn send(
         let both = async { tokio::join!(biased; receive, view.read(read(sender))) };
         // Once only the tail is left, a rest would make it longer.
         let (after, following) =
-            if progress.cursor == Cursor::End { both.await } else { Pace::COPY.take(views, both).await };
+            if progress.cursor == Cursor::End { both.await } else { paced(views, 0, both).await };
         if receipt_of(&after?, terms).is_none_or(|receipt| receipt.progress != progress) {
             return Err(overtaken());
         }

@@ -6,31 +6,16 @@ use tokio::time::{Instant, sleep};
 
 use crate::apply::read_view::ReadViews;
 
-/// A slow step has probably waited for something else.
+/// A rest takes this many times as long as its step, up to a limit: a slow step has probably waited for something else.
+const REST_FACTOR: u32 = 3;
 const MAX_REST: Duration = Duration::from_millis(250);
 
-/// A kind of step.
-#[derive(Clone, Copy)]
-pub(super) struct Pace {
-    /// The entries that it adds to the source's log.
-    entries: u64,
-    /// How many times its duration it rests afterwards.
-    rest: u32,
-}
-
-impl Pace {
-    /// A parcel takes CPU time and disk reads.
-    pub(super) const COPY: Self = Self { entries: 0, rest: 1 };
-    /// A deletion holds up all writes.
-    pub(super) const PURGE: Self = Self { entries: 1, rest: 3 };
-
-    /// Takes a step, and rests if there were other writes meanwhile.
-    pub(super) async fn take<T>(self, views: &ReadViews, step: impl Future<Output = T>) -> T {
-        let (before, began) = (views.applied_index(), Instant::now());
-        let outcome = step.await;
-        if views.applied_index() > before + self.entries {
-            sleep((began.elapsed() * self.rest).min(MAX_REST)).await;
-        }
-        outcome
+/// Takes a step that adds this many entries to the source's log, and rests if there were other writes meanwhile.
+pub(super) async fn paced<T>(views: &ReadViews, entries: u64, step: impl Future<Output = T>) -> T {
+    let (before, began) = (views.applied_index(), Instant::now());
+    let outcome = step.await;
+    if views.applied_index() > before + entries {
+        sleep((began.elapsed() * REST_FACTOR).min(MAX_REST)).await;
     }
+    outcome
 }

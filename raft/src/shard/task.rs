@@ -9,7 +9,7 @@ use adapter::shard::{Ownership, ShardId, Stage, State};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::pace::Pace;
+use super::pace::paced;
 use super::remote::Remote;
 use super::{Group, Mover, ShardError, local};
 use crate::election::leadership::Route;
@@ -46,7 +46,7 @@ async fn drive_moves(replica: &Replica) {
                 mover.advance(record, Remote::refresh(&mut target, replica, &record.map, terms.target)).await
             }
             Some((_, State::Purging(_))) => {
-                Pace::PURGE.take(&replica.machine.read_views, replica.step(Step::Purge)).await.map(drop)
+                paced(&replica.machine.read_views, 1, replica.step(Step::Purge)).await.map(drop)
             }
             _ => {
                 target = None;

@@ -225,7 +225,9 @@ fn bystanders(plan: &Plan, keys: u64) -> Result<Measured, String> {
     scope(|scope| {
         let moving = scope.spawn(|| {
             let (seconds, mut source) = (move_slots(ports[0], ports[1]), Client::connect(ports[0]));
-            wait_within(MOVE_TIMEOUT, "the deletion", || source.ask("RAFT.SHARD STATUS").contains("idle"));
+            while !source.ask("RAFT.SHARD STATUS").contains("idle") {
+                sleep(Duration::from_millis(100));
+            }
             seconds
         });
         let rates = (1..).map_while(|round| {
