@@ -1,34 +1,41 @@
 //! A loaded cluster grows to three shards under writers, through a leader kill, is backed up and restored, and shrinks to
 //! one. `SHARD_MB` sets the amount of data.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use redis::Commands as _;
-use redis::cluster::ClusterConnection;
-use tests::ask::retry;
+use redis::cluster::ClusterClient;
+use redis::{Commands as _, RedisResult};
+use tests::ask::{retry, wait_within};
 use tests::cli::{run, succeeded};
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 use tests::stop_guard::StopGuard;
 
-use crate::shards::{cluster_client, ctl, group, id, join, restored, slots, status};
+use crate::shards::{ctl, group, id, join, restored, slots, status};
 
 const COUNTERS: usize = 16;
 
 /// A kilobyte that does not compress well.
 fn value(number: usize) -> String {
-    (0..64)
-        .map(|part| format!("{:016x}", ((number * 64 + part) as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15)))
-        .collect()
+    static DIGITS: LazyLock<String> = LazyLock::new(|| {
+        (0..1_u64 << 16).map(|part| format!("{:016x}", part.wrapping_mul(0x9E37_79B9_7F4A_7C15))).collect()
+    });
+    format!("{number}{}", &DIGITS[number * 7919 % (DIGITS.len() - 1000)..][..1000])
 }
 
 /// Adds numbers to sets until it is stopped, which is safe to repeat. Returns how many there are.
-fn write(mut client: ClusterConnection, stop: &AtomicBool) -> usize {
-    let add = |number: usize| {
-        retry("a write", || client.sadd::<_, _, i64>(format!("set{}", number % COUNTERS), number))
+fn write(seed: &str, stop: &AtomicBool) -> usize {
+    let (seed, mut client) = (ClusterClient::new([format!("redis://{seed}")]).unwrap(), None);
+    // This client reloads the slot map only when it is redirected, so it reconnects after an error.
+    let mut add = |number: usize| -> RedisResult<()> {
+        let mut connection = client.take().map_or_else(|| seed.get_connection(), Ok)?;
+        let () = connection.sadd(format!("set{}", number % COUNTERS), number)?;
+        client = Some(connection);
+        Ok(())
     };
-    (0..).take_while(|_| !stop.load(Relaxed)).map(add).count()
+    (0..).take_while(|_| !stop.load(Relaxed)).map(|number| retry("a write", || add(number))).count()
 }
 
 fn timed<T>(what: &str, step: impl FnOnce() -> T) -> T {
@@ -52,10 +59,10 @@ fn a_cluster_grows_to_three_shards_is_restored_and_shrinks() {
     join(&shards[0], &shards[1]);
     join(&shards[0], &shards[2]);
 
-    let stop = AtomicBool::new(false);
+    let (stop, seed) = (AtomicBool::new(false), shards[2].address(0));
     let written = std::thread::scope(|scope| {
-        let (client, address) = (cluster_client(&shards[0]), shards[1].address(0));
-        let (writer, guard) = (scope.spawn(|| write(client, &stop)), StopGuard(&stop));
+        let address = shards[1].address(0);
+        let (writer, guard) = (scope.spawn(|| write(&seed, &stop)), StopGuard(&stop));
         let rebalance = move || run(&["ctl", "--addr", &address, "shard", "rebalance", "--timeout", "600"]);
         let (rebalancing, leader) = (scope.spawn(|| timed("rebalance", rebalance)), shards[0].leader());
         while status(&shards[0], leader)["state"] == "idle" && !rebalancing.is_finished() {}
@@ -66,6 +73,11 @@ fn a_cluster_grows_to_three_shards_is_restored_and_shrinks() {
         writer.join().unwrap()
     });
     for shard in &shards {
+        wait_within(Duration::from_mins(10), "the replicas to catch up", || {
+            let applied =
+                Vec::from_iter((0..3).map(|index| shard.status(index).map(|status| status.applied)));
+            applied.iter().all(|index| index.is_some() && *index == applied[0])
+        });
         let own = shard.client(shard.leader()).call(&[b"DBSIZE"]).integer().unwrap() as usize;
         assert!(own.abs_diff(keys / 3) < keys / 20, "{own} of {keys}");
         shard.assert_equal_digests();
