@@ -9,7 +9,7 @@ const COLUMNS = ['Shard', 'State', 'Slots', 'Keys', 'Size', 'Leader'].map((label
 /** @param {Shard} shard */
 function stateOf({ id, answers, differences }) {
   const [report, move] = [answers?.leader, answers?.leader?.current_move];
-  if (!report) return status('bad', 'No leader');
+  if (!answers || !report) return status('bad', 'No leader');
   if (!report.is_claimed) return status('bad', 'Unclaimed');
   if (differences.length > 0) return status('warn', `Other ${differences.join(' and ')}`);
   if (answers.silent.length > 0) return status('warn', 'Degraded');
