@@ -220,7 +220,8 @@ class Installed(unittest.TestCase):
         self.assertEqual(release.ask(first, "MSET", "a", "1", "b", "2"), "OK")
         values = f"--set=image.repository={PROXY_IMAGE},replicaCount=1,shardOf={NAME}"
         notes = self.api.tool("helm", "install", "second", CHART, "--namespace", "shards", values)
-        second = wait_for("the second release", lambda: release.kubelet.endpoints("second-kiwi-raft"))[0]["addresses"][0]
+        endpoints = wait_for("the second release", lambda: release.kubelet.endpoints("second-kiwi-raft"))
+        second = endpoints[0]["addresses"][0]
         for line in (line for line in notes.splitlines() if " ctl shard " in line):
             container = release.kubelet.pods["second-kiwi-raft-0"].containers["raft-proxy"]
             done = container.execute(shlex.split(line.partition(" -- ")[2]))
