@@ -7,6 +7,7 @@ use super::kvrocks::Kvrocks;
 use super::server::{Info, Server};
 use crate::cli::Failure;
 use crate::resp::client::Value;
+use crate::sharding::status::Status;
 
 #[derive(Clone)]
 pub(super) struct Sources {
@@ -29,14 +30,9 @@ impl Sources {
         seed.kvrocks = (product == "Kvrocks").then(|| kvrocks.clone());
         let is_proxy = product == RAFT_PROXY;
         let is_cluster = match is_proxy {
-            true => {
-                seed.try_call(&["CLUSTER", "NODES"])?
-                    .text()
-                    .lines()
-                    .filter(|line| line.split(' ').nth(2).is_some_and(|flags| flags.contains("master")))
-                    .count()
-                    > 1
-            }
+            // After `CLUSTER NODES`, a follower would redirect this connection.
+            true => serde_json::from_str::<Status>(&seed.try_call(&["RAFT.SHARD", "STATUS"])?.text())
+                .is_ok_and(|status| status.shards.iter().filter(|shard| shard.slot_count > 0).count() > 1),
             false => seed.try_call(&["INFO", "cluster"])?.text().contains("cluster_enabled:1"),
         };
         if !is_cluster {

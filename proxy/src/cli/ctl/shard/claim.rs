@@ -42,7 +42,28 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
         }
         claimed.insert(id, status_at(call, address)?.own_slots().to_string());
     }
+    // The next command takes the addresses of all shards from any one.
+    let deadline = Instant::now() + call.patience;
+    while !agree(call, shards.values().map(|(address, _)| *address))? {
+        if Instant::now() >= deadline {
+            return Err(Failure::Failed("the shards do not know each other's new addresses yet".to_owned()));
+        }
+        std::thread::sleep(RETRY_PAUSE);
+    }
     let lines =
         Vec::from_iter(claimed.iter().map(|(id, slots)| format!("shard {id} serves the slots {slots:?}")));
     call.show(&lines.join("\n"), json!({ "slots": claimed }))
+}
+
+/// Whether each of these shards knows the present cluster of all others among them.
+fn agree<'a>(call: &Call<'_>, addresses: impl Iterator<Item = &'a str>) -> Result<bool, Failure> {
+    let statuses = addresses.map(|address| status_at(call, address)).collect::<Result<Vec<_>, _>>()?;
+    let cluster = |at: usize, id: &str| {
+        statuses[at].shards.iter().find(|shard| shard.id == id).map(|shard| &shard.cluster_id)
+    };
+    let is_known = |own: usize| {
+        let id = &statuses[own].id;
+        (0..statuses.len()).all(|at| cluster(at, id) == cluster(own, id))
+    };
+    Ok((0..statuses.len()).all(is_known))
 }
