@@ -306,6 +306,7 @@ fn check_catalog(engine: Engine) {
     let wrong: redis::RedisResult<()> = redis::cmd("LPUSH").arg("k").arg("x").query(&mut client);
     assert!(wrong.is_err());
     let _: String = redis::cmd("GET").arg("k").query(&mut client).unwrap();
+    redis::cmd("RAFT.SHARD").arg("ENABLE").exec(&mut client).unwrap();
     let scrapes = [leader, away].map(|index| Scrape::of(cluster.http(index)));
     let found = |name: &str| scrapes.iter().find_map(|scrape| scrape.types.get(name));
     for metric in CATALOG {

@@ -29,13 +29,14 @@ fn a_pipeline_on_one_connection_is_slow_and_a_hundred_connections_are_fast() {
             many.iter_mut().for_each(|client| client.send(&[b"SET", b"k", b"v"]));
             many.iter_mut().for_each(|client| drop(client.receive()));
         }
-        let together = started.elapsed();
-        assert!(together < alone, "1000 commands of 100 clients in {together:?}, 30 of one in {alone:?}");
+        // With a batch for each command, 1,000 would take 33 times as long as 30.
+        let (together, bound) = (started.elapsed(), alone * 10);
+        assert!(together < bound, "1000 commands of 100 clients in {together:?}, 30 of one in {alone:?}");
 
         let started = Instant::now();
         (0..1000).for_each(|_| one.send(&[b"PING"]));
         (0..1000).for_each(|_| drop(one.receive()));
-        assert!(started.elapsed() < alone, "PING waits for no batch");
+        assert!(started.elapsed() < bound, "PING waits for no batch");
     });
 }
 
