@@ -61,6 +61,10 @@ pub struct Node {
     pub id: u64,
     /// The directory of the Raft log, the snapshots, the identity and the embedded storage.
     pub data_dir: PathBuf,
+    /// The failure domain within the site; empty for none.
+    pub zone: String,
+    /// The data center or region; empty for none.
+    pub site: String,
     /// Whether the configuration file is watched for changes.
     pub watch_config: bool,
     /// Threads that serve clients and consensus; 0 for as many as there are processors.
@@ -115,6 +119,10 @@ pub struct Listen {
     pub sentinel: Option<SocketAddr>,
     /// The service name that Sentinel clients ask for.
     pub sentinel_service: String,
+    /// Whether clients of `sentinel` must log in to find the leader.
+    pub sentinel_auth: bool,
+    /// A password that is good only for finding the leader at `sentinel`; empty for none.
+    pub sentinel_password: String,
     /// The default read consistency of clients; `None` to use that of `[raft]`.
     pub consistency: Option<Consistency>,
     /// Which keyspace notifications are published (`notify-keyspace-events`).
@@ -190,6 +198,8 @@ pub struct Cluster {
     pub rejoin: bool,
     /// How a follower handles commands that need the leader.
     pub routing: Routing,
+    /// The zone that should have the leader; empty for any.
+    pub leader_zone: String,
 }
 
 /// How a follower handles a client command that needs the leader.

@@ -21,6 +21,8 @@ impl Default for Node {
         Self {
             id: 0,
             data_dir: PathBuf::from("raft-proxy-data"),
+            zone: String::new(),
+            site: String::new(),
             watch_config: false,
             threads: 0,
             cache_memory: MemoryBound::Auto,
@@ -49,6 +51,8 @@ impl Default for Listen {
             unix_socket_mode: 0o600,
             sentinel: None,
             sentinel_service: "mymaster".to_owned(),
+            sentinel_auth: true,
+            sentinel_password: String::new(),
             consistency: None,
             keyspace_events: KeyspaceEvents::default(),
             debug_commands: DebugCommands::default(),
@@ -68,6 +72,7 @@ impl Default for Cluster {
             size: 0,
             rejoin: true,
             routing: Routing::Auto,
+            leader_zone: String::new(),
         }
     }
 }

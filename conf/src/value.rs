@@ -226,6 +226,13 @@ fn member(text: &str) -> Result<Member, Expected> {
     Ok(Member { id, address: host_port(address).map_err(|_| wanted())? })
 }
 
+/// The name of a zone or a site, or the empty text.
+pub fn label(text: &str) -> Result<String, Expected> {
+    let is_valid =
+        text.len() <= 63 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    if is_valid { Ok(text.to_owned()) } else { Err("up to 63 letters, digits, -, _ and .".into()) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,7 +20,7 @@ const USUAL_MARK_BYTES: usize = 512;
 ///
 /// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part.
 /// If the second part is absent too, the current members are the used IDs. From version 5 on,
-/// `postcard(tickets) | postcard(history)` follows.
+/// `postcard(tickets) | postcard(history)` follows, and after a takeover `postcard(forks)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AppliedMetadata {
     pub(crate) applied: Option<LogId>,
@@ -36,6 +36,8 @@ pub(crate) struct AppliedMetadata {
     pub(crate) tickets: Table,
     /// The running hash of the entries since version 5 began: see [`super::history`].
     pub(crate) history: Option<u64>,
+    /// The last entry of each earlier [generation](crate::generation).
+    pub(crate) forks: Vec<LogId>,
 }
 
 /// Why a position is invalid, or an entry cannot be applied after it.
@@ -85,6 +87,7 @@ impl Default for AppliedMetadata {
             upload: None,
             tickets: Table::default(),
             history: None,
+            forks: Vec::new(),
         }
     }
 }
@@ -138,6 +141,9 @@ impl AppliedMetadata {
         if self.version >= version::WITH_TICKETS {
             postcard::to_extend(&(&self.tickets, self.history), &mut mark).map_err(failed)?;
         }
+        if !self.forks.is_empty() {
+            postcard::to_extend(&self.forks, &mut mark).map_err(failed)?;
+        }
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }
 
@@ -161,8 +167,12 @@ impl AppliedMetadata {
             ..version::WITH_TICKETS => (Table::default(), &[][..]),
             _ => postcard::take_from_bytes(rest).map_err(failed)?,
         };
-        let history = if rest.is_empty() { None } else { postcard::from_bytes(rest).map_err(failed)? };
-        let mut mark = Self { applied, used, version, upload, tickets, history, ..Self::default() };
+        let (history, rest) = match rest {
+            [] => (None, rest),
+            _ => postcard::take_from_bytes(rest).map_err(failed)?,
+        };
+        let forks = if rest.is_empty() { Vec::new() } else { postcard::from_bytes(rest).map_err(failed)? };
+        let mut mark = Self { applied, used, version, upload, tickets, history, forks, ..Self::default() };
         mark.set_membership(membership);
         let index = applied.map_or(0, |applied| applied.index);
         if index != position.index {

@@ -157,11 +157,10 @@ mod tests {
         let mut commands = CommandBuffer::default();
         commands.push(&[b"SET", b"key", b"\r\n\0\xff"]);
         let peer = Peer {
-            founded_at: None,
             raft: "10.0.0.1:16400".to_owned(),
             resp: "10.0.0.1:6400".to_owned(),
             target: TargetRole::Learner,
-            data: None,
+            ..Peer::default()
         };
         let joint = vec![BTreeSet::from([1]), BTreeSet::from([1, 2])];
         let nodes = BTreeMap::from([(1, peer.clone()), (2, peer.clone()), (3, peer)]);

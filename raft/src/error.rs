@@ -26,6 +26,9 @@ pub enum ProposeError {
     /// Rejected: this node has not applied a cluster version at which it serves clients.
     #[error("this node is replaying its log")]
     Loading,
+    /// Rejected: another site has taken over.
+    #[error("this node is fenced: another site has taken over")]
+    Fenced,
 }
 
 /// Why a read barrier failed.
@@ -55,6 +58,9 @@ pub enum ReadError {
     /// This node has not applied a cluster version at which it serves clients.
     #[error("this node is replaying its log")]
     Loading,
+    /// Rejected: another site has taken over.
+    #[error("this node is fenced: another site has taken over")]
+    Fenced,
 }
 
 /// This node has lost acknowledged log entries, and has stopped.
@@ -62,7 +68,11 @@ pub enum ReadError {
 #[error("this node lacks log entries that it has acknowledged: it has stopped")]
 pub(crate) struct ShorterLog;
 
-/// This node has committed different entries than the leader, and has stopped.
+/// The leader's log does not continue this node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node has committed different entries than the leader: it has stopped")]
-pub(crate) struct OtherHistory;
+pub(crate) enum OtherHistory {
+    #[error("this node has committed different entries than the leader: it has stopped")]
+    Conflict,
+    #[error("this node does not follow that generation of the cluster")]
+    Generation,
+}

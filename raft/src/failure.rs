@@ -4,6 +4,7 @@
 //! A process runs one node, so the failure state is global.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 static REASON: OnceLock<String> = OnceLock::new();
 static FAILED: Notify = Notify::const_new();
+static RESTARTS: AtomicBool = AtomicBool::new(false);
 
 /// Reports a fatal error. The task waiting in [`failed`] exits the process; if it has not done so after ten seconds,
 /// the process is aborted. Only the first reason is kept.
@@ -31,6 +33,17 @@ pub fn fail(reason: impl Into<String>) {
         thread::sleep(EXIT_TIMEOUT);
         std::process::abort();
     });
+}
+
+/// Like [`fail`], but the process then starts anew by itself.
+pub(crate) fn restart(reason: &str) {
+    RESTARTS.store(host::simulated().is_none() && !has_failed(), Ordering::Release);
+    fail(reason);
+}
+
+/// Whether the process should start anew instead of exiting.
+pub fn wants_restart() -> bool {
+    RESTARTS.load(Ordering::Acquire)
 }
 
 /// Whether the node has failed and must no longer reply.

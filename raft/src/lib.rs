@@ -21,6 +21,7 @@
 //! | | [`read`] | read index, leader lease and staleness bounds |
 //! | | [`dedup`] | lets a write be retried without being applied twice |
 //! | | [`applied_metadata`] | the applied log ID and membership, stored with the data |
+//! | | [`generation`] | the histories that takeovers begin |
 //! | | [`voided`] | the commands that every replay skips |
 //! | | [`apply`] | state shared with the task that applies batches |
 //! | Log | [`disk_space`] | the reserve for a full disk |
@@ -46,6 +47,7 @@
 //! | | [`voiding`] | parks a node before a command that kills it, and voids that command |
 //! | | [`restore`] | creates a data directory from a backup |
 //! | | [`recover`] | makes a single-node cluster after a permanent loss of quorum |
+//! | | [`site`] | a standby site: its lag, its takeover, and the return of the old site |
 //! | Node | [`server`] | requests from peers |
 //! | | [`handle`] | the interface that the proxy uses |
 //! | | [`node`] | a cluster member, assembled from the other modules |
@@ -67,6 +69,7 @@ mod election;
 mod enrollment;
 mod error;
 pub mod failure;
+pub mod generation;
 pub mod handle;
 pub mod health;
 mod history;
@@ -89,6 +92,7 @@ mod report;
 pub mod restore;
 mod server;
 pub mod shard;
+pub mod site;
 mod snapshot;
 mod standalone;
 mod start_error;

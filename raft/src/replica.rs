@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use adapter::Adapter;
+use adapter::shard::Ownership;
 use conf::Live;
 use tokio::sync::watch;
 
@@ -13,6 +14,8 @@ use crate::apply::quarantine::Quarantine;
 use crate::consensus::RaftConsensus;
 use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
+use crate::error::OtherHistory;
+use crate::generation;
 use crate::health::HealthMonitor;
 use crate::integrity::content::Participant;
 use crate::integrity::guarded::Guarded;
@@ -27,6 +30,7 @@ use crate::report::alarms::Alarms;
 use crate::snapshot::store::SnapshotStore;
 use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
+use crate::types::Membership;
 use crate::types::{LogId, NodeId, Raft, Vote};
 
 /// The handles that the parts of a running member share.
@@ -89,6 +93,37 @@ impl Replica {
     /// Whether an applied entry has removed `node` from the cluster.
     pub(crate) fn has_removed(&self, node: NodeId) -> bool {
         AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|metadata| metadata.has_lost(node))
+    }
+
+    /// The end of the log. The storage is ahead of it while a snapshot is installed.
+    pub(crate) fn last_entry(&self) -> Option<LogId> {
+        self.log.last_log_id().max(self.applied())
+    }
+
+    /// The newest membership in the log.
+    pub(crate) fn membership(&self) -> Membership {
+        self.leadership.metrics().membership_config.membership().clone()
+    }
+
+    /// The newest [generation] that this node has voted in.
+    pub(crate) fn generation(&self) -> u64 {
+        generation::of_vote(self.vote())
+    }
+
+    /// Fails unless this node may take part in Raft with the leader or candidate of this vote.
+    pub(crate) fn check_generation(&self, vote: Vote) -> Result<(), OtherHistory> {
+        let (theirs, last) = (generation::of_vote(vote), self.last_entry());
+        if last.is_none() {
+            self.elections.admit(theirs);
+        }
+        let newest = self.elections.admitted().max(generation::of_entry(last));
+        let is_followed = (self.generation()..=newest).contains(&theirs) && !self.elections.is_fenced();
+        is_followed.then_some(()).ok_or(OtherHistory::Generation)
+    }
+
+    /// Whether this group may serve the slots of its shard.
+    pub(crate) fn has_claimed(&self, record: &Ownership) -> bool {
+        record.is_claimed_by(&self.cluster_id, self.generation())
     }
 
     pub(crate) fn request_timeout(&self) -> Duration {

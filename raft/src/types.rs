@@ -39,7 +39,7 @@ pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<NodeId, Pee
 /// An error of the log store or the state machine. Fatal to the node.
 pub type StorageError = openraft::StorageError<NodeId>;
 
-/// A node's entry in the membership: its addresses, target role and data directory.
+/// A node's entry in the membership: its addresses, labels, target role and data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "StoredPeer")]
 pub struct Peer {
@@ -54,6 +54,10 @@ pub struct Peer {
     pub data: Option<DataId>,
     /// The cluster version at which the log begins, if this member has written its first entry.
     pub founded_at: Option<u16>,
+    /// Its `node.zone`, once announced.
+    pub zone: String,
+    /// Its `node.site`, once announced.
+    pub site: String,
 }
 
 /// Membership entries by node id.
@@ -92,6 +96,11 @@ impl Serialize for Peer {
                 TargetRole::ReplacedBy(node) => write!(f, " replaced-by={node}")?,
             }
             self.data.map_or(Ok(()), |data| write!(f, " data={data}"))?;
+            for (name, label) in [("zone", &self.zone), ("site", &self.site)] {
+                if !label.is_empty() {
+                    write!(f, " {name}={label}")?;
+                }
+            }
             self.founded_at.map_or(Ok(()), |version| write!(f, " founded-at={version}"))
         });
         StoredPeer { raft: format_args!("{}", self.raft), resp: format_args!("{}{attributes}", self.resp) }
@@ -120,6 +129,8 @@ impl TryFrom<StoredPeer> for Peer {
                     peer.target = TargetRole::ReplacedBy(node.parse().map_err(|_| unknown())?);
                 }
                 Some(("data", data)) => peer.data = Some(data.parse().map_err(|_| unknown())?),
+                Some(("zone", zone)) => zone.clone_into(&mut peer.zone),
+                Some(("site", site)) => site.clone_into(&mut peer.site),
                 Some(("founded-at", version)) => {
                     peer.founded_at = Some(version.parse().map_err(|_| unknown())?)
                 }
@@ -159,6 +170,12 @@ impl Drop for SnapshotFile {
     }
 }
 
+/// Whether this is the name of a site without voters.
+pub(crate) fn is_standby(membership: &Membership, site: &str) -> bool {
+    let is_there = |id| membership.get_node(&id).is_some_and(|peer| peer.site == site);
+    !site.is_empty() && !membership.voter_ids().any(is_there)
+}
+
 /// The index of the entry that follows `id`.
 pub(crate) fn index_after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
@@ -194,6 +211,8 @@ mod tests {
                     target,
                     data,
                     founded_at: data.map(|_| 8),
+                    zone: data.map(|_| "z-1".to_owned()).unwrap_or_default(),
+                    site: resp.replace(':', "."),
                 };
                 let stored = postcard::to_vec(&peer).unwrap();
                 assert_eq!(postcard::from_bytes::<Peer>(&stored).unwrap(), peer);

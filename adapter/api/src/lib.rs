@@ -19,6 +19,7 @@
 //! | [`slow_reads`] | the limit on concurrent slow reads |
 //! | [`read_memory`] | reserves the memory of a client's read |
 //! | [`command_trace`] | reports which command of a batch is executing |
+//! | [`delays`] | what has recently held up commands |
 //! | [`durable_file`], [`disk`] | crash-safe file operations, and free space |
 //! | [`failpoint`] | points at which tests can pause a process |
 
@@ -27,6 +28,7 @@ pub mod byte_map;
 pub mod bytes_hash;
 pub mod clock;
 pub mod command_trace;
+pub mod delays;
 pub mod disk;
 pub mod durable_file;
 pub mod effect_hash;

@@ -58,3 +58,5 @@ pub const WITH_OWN_KEYS: u16 = 8;
 pub const WITH_WHOLE_STREAM_DUMPS: u16 = 8;
 /// A cluster can be a shard: the ownership record, and the steps that change it.
 pub const WITH_SHARDS: u16 = 8;
+/// The membership holds each member's zone and site, and a site can take over.
+pub const WITH_SITES: u16 = 8;

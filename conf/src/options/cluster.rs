@@ -31,6 +31,8 @@ static OPTIONS: &[ConfigOption] = &[
         "The nodes that form the cluster, each with the address of its Raft listener. With none, the node waits for RAFT.CLUSTER INIT or JOIN, or joins by cluster.join."),
     live!(cluster.routing: choice(ROUTINGS), "auto | forward | redirect", "one of the three", Text,
         "How a follower handles a command for the leader: forward it, or reply MOVED. `auto` forwards, but replies MOVED to clients that have requested the cluster's slots."),
+    live!(cluster.leader_zone: parsed(value::label), "name", "a value of node.zone; empty for any", Text,
+        "The zone that should have the leader. Leadership returns there once one of its voters has stayed healthy."),
     live!(cluster.join: custom(value::seeds, |seeds| seeds.join(",")), "host:port, or an SRV record name", "up to 15, only without cluster.members", List,
         "The Raft addresses of seed nodes. A node without data tries them in order to join their cluster."),
     live!(cluster.size: number(0..=15), "number", "0 to 15", Bare,

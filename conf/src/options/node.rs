@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use super::codec::parsed;
 use super::codec::{Codec, boolean, custom, number, path, size};
 use super::{ConfigOption, Form, GIB, Section, non_empty};
 use crate::value;
+use crate::value::label;
 
 pub(super) static SECTION: Section =
     Section { name: "node", summary: "This node's identity, files and resources.", options: OPTIONS };
@@ -14,6 +16,10 @@ static OPTIONS: &[ConfigOption] = &[
         "The node's id. It is never reused, even after the node is removed."),
     option!(node.data_dir: directory(), "path", "any directory", Text,
         "The directory of the Raft log, the snapshots, the identity and the embedded storage."),
+    option!(node.zone: parsed(label), "name", "up to 63 letters, digits, -, _ and .; empty for none", Text,
+        "The node's failure domain, such as an availability zone; see docs/disaster-recovery.md."),
+    option!(node.site: parsed(label), "name", "as node.zone", Text,
+        "The node's data center or region. A node that joins from a site without voters stays a learner."),
     option!(node.watch_config: boolean(), "boolean", "true or false", Bare,
         "Whether to watch the configuration file and reload it when it changes, as on SIGHUP."),
     option!(node.threads: number(0..=1024), "number", "0 to 1024; 0 for one per CPU, at least 2", Bare,

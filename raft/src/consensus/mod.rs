@@ -248,6 +248,7 @@ fn outcome(answer: Result<Committed, ProposeError>) -> Outcome {
             | ProposeError::NoCluster
             | ProposeError::Joining
             | ProposeError::Loading
+            | ProposeError::Fenced
             | ProposeError::Busy
             | ProposeError::ShuttingDown,
         ) => Outcome::NotDone,

@@ -21,6 +21,7 @@ use crate::network::proxies::{Leader, LeaderPlace};
 use crate::network::{path, wire};
 use crate::read::index::Voters;
 use crate::time::remote_clock::{Reading, RemoteClocks};
+use crate::types::is_standby;
 use crate::types::{LogId, NodeId, Peer, ServerMetrics};
 use crate::version;
 
@@ -71,6 +72,7 @@ pub(crate) struct Leadership {
     paused: Arc<AtomicBool>,
     /// This node has also stopped sending appends, so that the others elect a successor.
     withdrawn: Arc<AtomicBool>,
+    fenced: Arc<AtomicBool>,
     /// Set while requests fail early for lack of a majority ([`crate::election::majority`]).
     fails_fast: Arc<AtomicBool>,
     clocks: Arc<RemoteClocks>,
@@ -93,6 +95,7 @@ impl Leadership {
             silence: elections.longest_timeout(),
             paused: Arc::default(),
             withdrawn: Arc::default(),
+            fenced: Arc::clone(&elections.fenced),
             fails_fast: Arc::default(),
             clocks: Arc::default(),
             voters: Arc::default(),
@@ -121,7 +124,11 @@ impl Leadership {
     }
 
     pub(crate) fn is_withdrawn(&self) -> bool {
-        self.withdrawn.load(Ordering::Acquire)
+        self.withdrawn.load(Ordering::Acquire) || self.is_fenced()
+    }
+
+    fn is_fenced(&self) -> bool {
+        self.fenced.load(Ordering::Acquire)
     }
 
     pub(crate) fn resume(&self) {
@@ -159,7 +166,7 @@ impl Leadership {
             let metrics = self.metrics.borrow();
             (metrics.state.is_leader(), metrics.current_leader)
         };
-        if leads {
+        if leads && !self.is_fenced() {
             return LeaderPlace::Here;
         }
         // openraft may briefly still report a deposed leader.
@@ -180,7 +187,9 @@ impl Leadership {
     }
 
     fn present(&self, named: Option<NodeId>) -> Option<NodeId> {
-        named.filter(|leader| *leader == self.id || *self.present.borrow())
+        // A takeover begins with the vote of node 0.
+        let named = named.filter(|leader| *leader != 0);
+        named.filter(|leader| (*leader == self.id || *self.present.borrow()) && !self.is_fenced())
     }
 
     /// Sends a request to the leader. Fails at the deadline, or once that node is no longer considered the leader.
@@ -262,6 +271,15 @@ impl Leadership {
         let metrics = self.metrics.borrow();
         let nodes = metrics.membership_config.membership().nodes();
         nodes.map(|(id, _)| *id).filter(|id| *id != self.id).collect()
+    }
+
+    /// The members of the standby sites besides this node's own. No client waits for them.
+    pub(crate) fn distant(&self) -> Vec<NodeId> {
+        let metrics = self.metrics.borrow();
+        let membership = metrics.membership_config.membership();
+        let own = membership.get_node(&self.id).map(|peer| &peer.site);
+        let elsewhere = membership.nodes().filter(|(_, peer)| Some(&peer.site) != own);
+        elsewhere.filter(|(_, peer)| is_standby(membership, &peer.site)).map(|(id, _)| *id).collect()
     }
 
     pub(crate) fn voters(&self) -> Voters {

@@ -10,6 +10,7 @@
 //!
 //! [`crate::node::campaign`] decides when to start an election.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -28,7 +29,7 @@ const NOWHERE: u64 = u64::MAX / 2;
 
 /// Builds an append that only delivers a vote. Its `prev_log_id` matches no log, so openraft stores the vote and
 /// rejects the rest. Only a leader may send an append that can succeed.
-fn giving_way(vote: Vote) -> AppendEntriesRequest<crate::TypeConfig> {
+pub(crate) fn giving_way(vote: Vote) -> AppendEntriesRequest<crate::TypeConfig> {
     let nowhere = LogId::new(CommittedLeaderId::new(vote.leader_id.term, vote.leader_id.node_id), NOWHERE);
     AppendEntriesRequest { vote, prev_log_id: Some(nowhere), entries: Vec::new(), leader_commit: None }
 }
@@ -46,6 +47,10 @@ pub(crate) struct Elections {
     /// The last candidate whose log was shorter than this node's.
     lesser: watch::Sender<Option<Vote>>,
     removed: AtomicBool,
+    /// Set for good once another site has [taken over](crate::site::fence).
+    pub(super) fenced: Arc<AtomicBool>,
+    /// The newest generation that is known to continue this node's log.
+    admitted: AtomicU64,
 }
 
 #[derive(Default)]
@@ -123,7 +128,8 @@ impl Elections {
         // A promise made to a leader before a restart still holds.
         let heard = Mutex::new(LeaderContact { at: Some(started), ..LeaderContact::default() });
         let (present, lesser) = (watch::Sender::new(true), watch::Sender::default());
-        Arc::new(Self { timeout, promise, started, heard, present, lesser, removed: AtomicBool::new(false) })
+        let (removed, fenced, admitted) = Default::default();
+        Arc::new(Self { timeout, promise, started, heard, present, lesser, removed, fenced, admitted })
     }
 
     pub(crate) fn trust(&self) -> Trust {
@@ -299,7 +305,7 @@ impl Elections {
         let mut heard = self.heard();
         let backs_another = heard.ballots > 0 || heard.voted.is_some_and(|at| at.elapsed() < self.timeout.0);
         let may_stand = self.lease_left(&heard).is_zero() && !backs_another && heard.trust == Trust::OwnLog;
-        may_stand.then(|| self.begin(&mut heard))
+        (may_stand && !self.is_fenced()).then(|| self.begin(&mut heard))
     }
 
     /// Starts an election if allowed, and returns whether it did. An error means that openraft has stopped.
@@ -337,6 +343,29 @@ impl Elections {
     /// Whether this node is known to have been removed from the cluster.
     pub(crate) fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Acquire)
+    }
+
+    /// Takes this node out of Raft. Returns whether it already was.
+    pub(crate) fn fence(&self) -> bool {
+        let was_fenced = self.fenced.swap(true, Ordering::AcqRel);
+        if !was_fenced {
+            // This wakes the tasks that follow the leader.
+            self.present.send_replace(false);
+        }
+        was_fenced
+    }
+
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.fenced.load(Ordering::Acquire)
+    }
+
+    /// Lets this node follow the leaders of a generation.
+    pub(crate) fn admit(&self, generation: u64) {
+        self.admitted.fetch_max(generation, Ordering::AcqRel);
+    }
+
+    pub(crate) fn admitted(&self) -> u64 {
+        self.admitted.load(Ordering::Acquire)
     }
 
     pub(crate) fn has_leader(&self) -> bool {

@@ -4,6 +4,7 @@ use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::shard::{ShardChange, ShardError};
+use crate::site::{SiteNode, SiteStatus, Takeover};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::voided::decision::{VoidTarget, Voided};
@@ -92,6 +93,26 @@ pub trait AdminService: Send + Sync + 'static {
     /// Changes this node's shard. Works on any node, after a linearizable read barrier.
     fn change_shard(&self, _change: ShardChange) -> Boxed<'_, Result<(), ShardError>> {
         Box::pin(std::future::ready(Err(ShardError::Refused(ChangeError::StandAlone.to_string()))))
+    }
+
+    /// The sites as this node has last seen them. Empty if no member names one.
+    fn sites(&self) -> Vec<SiteStatus> {
+        Vec::new()
+    }
+
+    /// Like [`Self::sites`], after asking all members.
+    fn survey_sites(&self) -> Boxed<'_, Vec<SiteStatus>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+
+    /// Says what a takeover by this site would keep. With `confirmed`, the index that it must keep, carries it out.
+    fn take_over(&self, _site: String, _confirmed: Option<u64>) -> Boxed<'_, Result<Takeover, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
+
+    /// Makes the fenced nodes of a site restart as new members. Returns their IDs, with the writes that they have saved.
+    fn rejoin_site(&self, _site: String) -> Boxed<'_, Result<Vec<SiteNode>, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
     }
 
     /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.

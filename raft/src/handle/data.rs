@@ -81,6 +81,11 @@ pub trait DataService: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The members of the standby sites besides this node's own. No client should wait for them.
+    fn distant(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// Sends a request to another member's proxy and waits up to `timeout` for the reply.
     fn ask(&self, member: NodeId, question: Bytes, timeout: Duration)
     -> Boxed<'_, Result<Bytes, Unanswered>>;

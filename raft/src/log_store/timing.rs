@@ -1,5 +1,6 @@
 //! Latency metrics for log appends, commits and syncs.
 
+use adapter::delays::{self, Cause};
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -60,6 +61,7 @@ impl Timing {
     /// Records the latency of a sync.
     pub(super) fn synced(&self, took: Duration) {
         self.fsync.record(took);
+        delays::note(took, || Cause::Disk);
     }
 }
 

@@ -48,6 +48,11 @@ pub enum Change {
         /// Proceeds even if no majority of the remaining voters is reachable.
         force: bool,
     },
+    /// The members of a site become the voters, and all others learners.
+    Switch {
+        /// Their `node.site`.
+        site: String,
+    },
 }
 
 /// Why a membership change failed or has not completed.

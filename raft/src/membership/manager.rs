@@ -14,7 +14,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::change::{Change, ChangeError, View};
 use super::dead::{DeadVoterDetector, Declared};
+use super::lag::{Growth, is_caught_up};
 use super::plan::{self, Action};
+use super::sites;
 use super::transfer::{Transfer, TransferMode};
 use crate::applied_metadata::AppliedMetadata;
 use crate::apply::Progress;
@@ -63,14 +65,16 @@ impl ConfigChangeManager {
         }
         let force = match change {
             Change::Remove { force, .. } | Change::Demote { force, .. } => *force,
-            Change::Add { .. } | Change::Replace { .. } | Change::Promote { .. } => false,
+            Change::Add { .. } | Change::Replace { .. } | Change::Promote { .. } | Change::Switch { .. } => {
+                false
+            }
         };
         if let (Some(left), Some(_), false) = (&accepted.leaves, &accepted.commit, force) {
             let alive = self.leadership.alive().await;
             plan::quorum(left, &alive).map_err(|why| {
-                ChangeError::Refused(format!(
-                    "{why}: the cluster would lose its quorum. Use FORCE to override"
-                ))
+                let remedy =
+                    if matches!(change, Change::Switch { .. }) { "" } else { ". Use FORCE to override" };
+                ChangeError::Refused(format!("{why}: the cluster would lose its quorum{remedy}"))
             })?;
         }
         if let Some(commit) = accepted.commit {
@@ -119,7 +123,7 @@ impl ConfigChangeManager {
 
     /// Reconciles members with their target roles whenever this node is the leader. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut caught_up = BTreeSet::new();
+        let (mut caught_up, mut growth) = (BTreeSet::new(), Growth::default());
         let (mut pause, mut progress) = (RECONCILE_INTERVAL, self.progress.clone());
         loop {
             let is_loading = progress.borrow_and_update().is_loading();
@@ -145,8 +149,10 @@ impl ConfigChangeManager {
             }
             let Ok(_turn) = self.turn.try_lock() else { continue };
             let Ok(members) = self.newest_members().await else { continue };
-            let near: BTreeSet<NodeId> =
-                members.nodes().map(|(id, _)| *id).filter(|id| self.is_near(*id)).collect();
+            let in_transit = growth.note(self.raft.metrics().borrow().last_log_index.unwrap_or(0));
+            // A node that has not announced itself may be in a standby site.
+            let announced = members.nodes().filter(|(_, peer)| peer.data.is_some()).map(|(id, _)| *id);
+            let near: BTreeSet<NodeId> = announced.filter(|id| self.is_near(*id, in_transit)).collect();
             let step = plan::next(self.id, &members, |id| near.contains(&id) && caught_up.contains(&id));
             caught_up = near;
             let Some(step) = step else { continue };
@@ -173,8 +179,9 @@ impl ConfigChangeManager {
             Action::Voters(voters) => {
                 let present = plan::voters(members);
                 let more = voters.difference(&present).next().is_some();
-                // Removals were checked when they were requested, and may have been forced.
-                if more && members.get_joint_config().len() == 1 {
+                // A single removal was checked when it was requested, and may have been forced.
+                let is_switch = present.difference(voters).count() > 1;
+                if (more || is_switch) && members.get_joint_config().len() == 1 {
                     let alive = self.leadership.alive().await;
                     plan::quorum(voters, &alive).map_err(|why| ChangeError::Refused(why.to_string()))?;
                 }
@@ -196,7 +203,7 @@ impl ConfigChangeManager {
         Ok(())
     }
 
-    /// Records a member's addresses in the membership, keeping its target role. Leader only.
+    /// Records a member's addresses and labels in the membership. Leader only.
     pub(crate) async fn set_addresses(&self, id: NodeId, place: Peer) -> Result<(), ChangeError> {
         let _turn = self.turn.lock().await;
         let members = self.newest_members().await?;
@@ -206,7 +213,13 @@ impl ConfigChangeManager {
                 "node {id} is a member with the data directory {data}"
             )));
         }
-        let place = Peer { target: known.target, data: known.data.or(place.data), ..place };
+        let mut place = Peer { data: known.data.or(place.data), ..place };
+        if (&place.zone, &place.site) != (&known.zone, &known.site)
+            && self.mark(Instant::now() + self.timeout()).await?.version < version::WITH_SITES
+        {
+            (place.zone, place.site) = (String::new(), String::new());
+        }
+        place.target = sites::target_of(id, known, &place.site, &self.config.load().node.site, &members);
         if *known == place {
             return Ok(());
         }
@@ -318,8 +331,9 @@ impl ConfigChangeManager {
             .is_some_and(|replication| replication.get(&id).is_some_and(Option::is_some))
     }
 
-    fn is_near(&self, id: NodeId) -> bool {
-        self.has_data(id) && self.transfer.lag(id).is_ok_and(super::lag::is_caught_up)
+    fn is_near(&self, id: NodeId, in_transit: u64) -> bool {
+        self.has_data(id)
+            && self.transfer.lag(id).is_ok_and(|lag| is_caught_up(lag.saturating_sub(in_transit)))
     }
 
     async fn find_dead(&self) -> Option<NodeId> {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`change`] | requests, replies and errors |
 //! | [`plan`] | validates a change and computes its next step |
+//! | [`sites`] | the same for a switch of the active site |
 //! | [`manager`] | accepts and completes changes on the leader |
 //! | [`request`] | forwards a change to the leader and waits for its completion |
 //! | [`transfer`] | moves leadership to a chosen member in milliseconds |
@@ -23,6 +24,7 @@ mod lag;
 pub(crate) mod manager;
 mod plan;
 pub(crate) mod request;
+pub(crate) mod sites;
 pub(crate) mod transfer;
 
 #[cfg(test)]

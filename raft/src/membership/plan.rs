@@ -6,13 +6,15 @@ use conf::MAX_NODE_ID;
 use openraft::{ChangeMembers, Membership};
 
 use super::change::{Change, ChangeError};
+use super::sites;
+use crate::types::is_standby;
 use crate::types::{NodeId, Peer, TargetRole};
 
 /// The maximum number of members, including learners.
 pub(super) const MAX_MEMBERS: usize = 15;
 
 type Members = Membership<NodeId, Peer>;
-type Voters = BTreeSet<NodeId>;
+pub(crate) type Voters = BTreeSet<NodeId>;
 
 /// A validated change.
 #[derive(Debug, PartialEq)]
@@ -26,7 +28,7 @@ pub(super) struct Accepted {
 }
 
 impl Accepted {
-    fn already(id: NodeId) -> Self {
+    pub(super) fn already(id: NodeId) -> Self {
         Self { id, commit: None, leaves: None }
     }
 }
@@ -59,6 +61,7 @@ pub(super) fn accept(
     has_data: impl Fn(NodeId) -> bool,
 ) -> Result<Accepted, ChangeError> {
     let accepted = match change {
+        Change::Switch { site } => return sites::switch(site, members),
         Change::Add { id, raft, fresh, force: _ } => add(*id, raft, *fresh, members, used, has_data)?,
         Change::Remove { id, .. } => {
             let peer = members.get_node(id).ok_or(ChangeError::NoSuchNode)?;
@@ -80,6 +83,12 @@ pub(super) fn accept(
                     return refused(format!("node {id} is already a voter"));
                 }
                 TargetRole::Voter => Accepted::already(*id),
+                _ if is_standby(members, &peer.site) => {
+                    let site = &peer.site;
+                    return refused(format!(
+                        "node {id} is in the standby site {site}; `ctl site switch` promotes that"
+                    ));
+                }
                 _ => Accepted { commit: Some(set(*id, peer, TargetRole::Voter)), ..Accepted::already(*id) },
             }
         }
@@ -98,8 +107,16 @@ pub(super) fn accept(
             if added.commit.is_none() {
                 return Err(ChangeError::IdUsed);
             }
+            // A node that rejoins keeps its labels, and a learner stays one.
+            let mut new = Peer { raft: raft.clone(), ..Peer::default() };
+            if peer.raft == *raft {
+                (new.zone, new.site) = (peer.zone.clone(), peer.site.clone());
+                if peer.target == TargetRole::Learner {
+                    new.target = TargetRole::Learner;
+                }
+            }
             let targets = BTreeMap::from([
-                (added.id, Peer { raft: raft.clone(), ..Peer::default() }),
+                (added.id, new),
                 (*old, Peer { target: TargetRole::ReplacedBy(added.id), ..peer.clone() }),
             ]);
             Accepted { commit: Some(ChangeMembers::SetNodes(targets)), ..added }
@@ -110,7 +127,10 @@ pub(super) fn accept(
             Change::Add { .. } => members.nodes().count() >= MAX_MEMBERS,
             // A replacement is an extra member only until the old one is dropped.
             Change::Replace { .. } => members.nodes().count() > MAX_MEMBERS,
-            Change::Remove { .. } | Change::Promote { .. } | Change::Demote { .. } => false,
+            Change::Remove { .. }
+            | Change::Promote { .. }
+            | Change::Demote { .. }
+            | Change::Switch { .. } => false,
         };
         if is_full {
             return refused(format!("the cluster already has the maximum of {MAX_MEMBERS} members"));
@@ -182,7 +202,7 @@ fn set(id: NodeId, peer: &Peer, target: TargetRole) -> ChangeMembers<NodeId, Pee
     ChangeMembers::SetNodes(BTreeMap::from([(id, Peer { target, ..peer.clone() })]))
 }
 
-fn refused<T>(why: String) -> Result<T, ChangeError> {
+pub(super) fn refused<T>(why: String) -> Result<T, ChangeError> {
     Err(ChangeError::Refused(why))
 }
 
@@ -215,7 +235,7 @@ pub(super) fn pending(members: &Members) -> Option<(NodeId, String)> {
 }
 
 /// The member that `new` is replacing.
-fn replaces(new: NodeId, members: &Members) -> Option<NodeId> {
+pub(super) fn replaces(new: NodeId, members: &Members) -> Option<NodeId> {
     members.nodes().find(|(_, peer)| peer.target == TargetRole::ReplacedBy(new)).map(|(id, _)| *id)
 }
 
@@ -224,6 +244,9 @@ pub(super) fn next(me: NodeId, members: &Members, caught_up: impl Fn(NodeId) -> 
     let voters = voters(members);
     if members.get_joint_config().len() > 1 {
         return Some(Action::Voters(voters));
+    }
+    if let Some(step) = sites::next(me, members, &caught_up) {
+        return Some(step);
     }
     let mut waits = false;
     for (id, peer) in members.nodes() {

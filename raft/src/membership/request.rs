@@ -104,8 +104,8 @@ fn is_complete(change: &Change, id: NodeId, view: &View) -> bool {
     match change {
         Change::Add { .. } => member,
         Change::Remove { .. } => !member,
-        Change::Replace { old, .. } => voter && !view.members.contains(old),
-        Change::Promote { .. } => voter && view.pending.is_none(),
+        Change::Replace { old, .. } => member && !view.members.contains(old) && view.pending.is_none(),
+        Change::Promote { .. } | Change::Switch { .. } => voter && view.pending.is_none(),
         Change::Demote { .. } => member && !voter,
     }
 }

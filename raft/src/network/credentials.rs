@@ -27,6 +27,7 @@ const UNFENCED: &[&str] = &[
     path::JOIN,
     path::REJOIN,
     path::MEMBERSHIP,
+    path::SITE,
     // Its node ID is of another cluster, and what it carries enters the log as a proposal.
     path::SHARD,
 ];

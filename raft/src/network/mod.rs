@@ -101,6 +101,8 @@ pub(crate) mod path {
     pub(crate) const PROXY: &str = "/proxy";
     /// A request of another shard, which calls as a node without a cluster.
     pub(crate) const SHARD: &str = "/shard";
+    /// The generations and the lag of the members, and the steps of a takeover.
+    pub(crate) const SITE: &str = "/site";
     /// A join request from a node that has the secret but does not know the cluster ID.
     pub(crate) const JOIN: &str = "/membership/join";
     /// A join request that replaces the member at the sender's address.

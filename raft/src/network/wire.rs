@@ -27,6 +27,7 @@ use crate::codec::decode_entry;
 use crate::dedup::decode_label;
 use crate::report::status::Busy;
 use crate::time::remote_clock::Reading;
+use crate::types::Peer;
 use crate::types::{LogId, NodeId, Vote};
 
 /// The length of an append header.
@@ -113,6 +114,17 @@ pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
     let (mut report, busy, alarms, pace): (StatusReport, _, _, _) = decode(body)?;
     (report.status.busy, report.status.alarms, report.pace) = (Busy::from_millis(busy), alarms, pace);
     Ok(report)
+}
+
+/// Encodes a member's entry for the leader. The labels follow it, where the previous release ignores them.
+pub(crate) fn encode_place(place: &Peer) -> Vec<u8> {
+    encode(&(Peer { zone: String::new(), site: String::new(), ..place.clone() }, &place.zone, &place.site))
+}
+
+pub(crate) fn decode_place(body: &[u8]) -> Result<Peer, Malformed> {
+    decode(body)
+        .map(|(place, zone, site): (Peer, _, _)| Peer { zone, site, ..place })
+        .or_else(|_| decode(body))
 }
 
 pub(crate) fn encode_vote(vote: &Vote) -> Bytes {

@@ -33,6 +33,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::election::leadership::Leadership;
 use crate::election::majority;
 use crate::election::state::Elections;
+use crate::generation;
 use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::{PreVote, PreVoteAnswer};
@@ -313,7 +314,10 @@ impl Campaign {
         let metrics = metrics.borrow();
         let voter = metrics.membership_config.membership().voter_ids().any(|id| id == self.id);
         let stands = matches!(metrics.state, ServerState::Follower | ServerState::Candidate);
-        voter && stands && !self.yielding.load(Ordering::Acquire)
+        // The membership of an earlier generation must not elect a leader in a later one.
+        let last = self.log.last_log_id().max(*metrics.membership_config.log_id());
+        let is_current = generation::of_vote(metrics.vote) == generation::of_entry(last);
+        voter && stands && is_current && !self.elections.is_fenced() && !self.yielding.load(Ordering::Acquire)
     }
 
     /// A learner never campaigns, but sends pre-votes to find out whether it was removed.

@@ -86,6 +86,9 @@ impl Reads {
         consistency: Consistency,
         seen: u64,
     ) -> Result<(), ReadError> {
+        if self.replica.elections.is_fenced() {
+            return Err(ReadError::Fenced);
+        }
         if self.replica.progress.borrow().is_loading() {
             Box::pin(self.loaded()).await?;
         }

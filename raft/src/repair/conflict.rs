@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::generation::of_entry;
 use crate::log_store::LogStore;
 use crate::network::message::Witness;
 use crate::network::peers::Peers;
@@ -52,6 +53,9 @@ pub(crate) async fn check(
         asking.spawn(async move {
             let answer = pool.call(path::WITNESS, wire::encode(&committed.index), deadline).await.ok()?;
             let theirs = wire::decode::<Option<Witness>>(&answer).ok()??;
+            if of_entry(theirs.committed) != of_entry(committed) {
+                return None;
+            }
             let own = log.fingerprint(committed.index.min(theirs.committed.index)).await;
             let differs = own.zip(theirs.fingerprint).is_some_and(|(own, theirs)| own != theirs);
             (differs || excludes(committed, theirs.committed)).then_some(other)

@@ -82,9 +82,10 @@ pub async fn repair(
     };
     match answer {
         Ok(joined) => {
-            let aside = data_dir.join(format!("corrupt-{}-{}", host::unix_time().as_secs(), joined.id));
+            let kind = if data_dir.join(replacement::FENCED_MARKER).exists() { "fenced" } else { "corrupt" };
+            let aside = data_dir.join(format!("{kind}-{}-{}", host::unix_time().as_secs(), joined.id));
             replacement::vacate(data_dir, &[adapter::location(&config).directory()], &aside)?;
-            tracing::warn!(directory = %aside.display(), "the corrupt data was moved aside; delete it when it is no longer needed");
+            tracing::warn!(directory = %aside.display(), "the {kind} data was moved aside; delete it when it is no longer needed");
             replacement::enroll(&config, joined).map(drop)
         }
         Err(reason) => {

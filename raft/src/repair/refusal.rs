@@ -3,6 +3,7 @@
 //! The evidence may be gone at the next start: a new leader does not know how long the node's log once was. So the
 //! refusal is written to the data directory, where it lasts exactly as long as the data that it is about.
 
+use super::replacement::FENCED_MARKER;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -44,10 +45,10 @@ pub(crate) fn check(data_dir: &Path) -> Result<(), StartError> {
     }
 }
 
-/// Clears a refusal, for a node that founds a new cluster.
+/// Clears a refusal and a fence, for a node that founds a new cluster.
 pub(crate) fn lift(data_dir: &Path) -> io::Result<()> {
-    match std::fs::remove_file(data_dir.join(NOTE)) {
+    [NOTE, FENCED_MARKER].iter().try_for_each(|name| match std::fs::remove_file(data_dir.join(name)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
-    }
+    })
 }

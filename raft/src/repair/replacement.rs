@@ -27,8 +27,10 @@ use crate::version;
 const FILE: &str = "replaces";
 /// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
 pub(super) const CORRUPT_MARKER: &str = "corrupt";
+/// Marks the data directory of a [fenced](crate::site::fence) node.
+pub(crate) const FENCED_MARKER: &str = "fenced";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-pub(crate) const MEMBER_FILES: [&str; 11] = [
+pub(crate) const MEMBER_FILES: [&str; 12] = [
     "identity",
     "log",
     EXTENT_FILE,
@@ -40,6 +42,7 @@ pub(crate) const MEMBER_FILES: [&str; 11] = [
     super::divergence::NOTE,
     crate::snapshot::provenance::MARKER,
     crate::integrity::bookmark::FILE,
+    FENCED_MARKER,
 ];
 /// How long a seed has to complete the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -70,6 +73,10 @@ pub(crate) fn may_cure(error: &StartError) -> bool {
 pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
     let (data_dir, own) = (&config.node.data_dir, config.advertised_raft());
     let noted = fs::read_to_string(data_dir.join(CORRUPT_MARKER)).unwrap_or_default();
+    if data_dir.join(FENCED_MARKER).exists() {
+        // The other nodes of the old site may still take themselves for the cluster.
+        return noted.lines().map(str::to_owned).collect();
+    }
     let joined = enrollment::read(data_dir, 0, &own).map(|how| how.places()).unwrap_or_default();
     let configured = config.cluster.members.iter().map(|member| member.address.clone());
     let all = noted.lines().map(str::to_owned).chain(configured).chain(config.cluster.join.clone());
@@ -118,9 +125,11 @@ pub(crate) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
     // Resolve the seeds first, since that may discover this node's address.
-    let seeds = match config.cluster.size {
-        0 => discovery::find_seeds(&seeds(&config)).await,
-        _ => ResolvedSeeds::resolve(&config).await.others(),
+    let listed =
+        if config.cluster.size > 0 { Some(ResolvedSeeds::resolve(&config).await.others()) } else { None };
+    let seeds = match listed.filter(|_| !config.node.data_dir.join(FENCED_MARKER).exists()) {
+        Some(listed) => listed,
+        None => discovery::find_seeds(&seeds(&config)).await,
     };
     let join = Join { id: 0, raft: config.advertised_raft(), newest_version: version::newest() };
     let body = wire::encode(&(join, &config.cluster.id));

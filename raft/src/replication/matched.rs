@@ -105,11 +105,11 @@ impl Matched {
         self.followers().values().filter_map(|follower| follower.needs(purged)).min()
     }
 
-    /// Like `taken_from`, for the followers that are refilled and not `impaired`. A refill ends at `unneeded`.
-    pub(crate) fn refilling_from(&self, purged: u64, unneeded: u64, impaired: &[NodeId]) -> Option<u64> {
+    /// Like `taken_from`, for the followers that are refilled and not `exempt`. A refill ends at `unneeded`.
+    pub(crate) fn refilling_from(&self, purged: u64, unneeded: u64, exempt: &[NodeId]) -> Option<u64> {
         let needs = |(id, follower): (&NodeId, &mut Follower)| {
             follower.is_refilling &= follower.snapshot.is_some() || follower.upto < unneeded;
-            follower.needs(purged).filter(|_| follower.is_refilling && !impaired.contains(id))
+            follower.needs(purged).filter(|_| follower.is_refilling && !exempt.contains(id))
         };
         self.followers().iter_mut().filter_map(needs).min()
     }

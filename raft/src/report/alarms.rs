@@ -56,10 +56,11 @@ pub(crate) enum Kind {
     CompactionStall,
     CopiedDirectory,
     DirectClient,
+    Fenced,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -79,6 +80,7 @@ impl Kind {
         Self::CompactionStall,
         Self::CopiedDirectory,
         Self::DirectClient,
+        Self::Fenced,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -102,6 +104,7 @@ impl Kind {
             Self::CompactionStall => "compaction-stall",
             Self::CopiedDirectory => "copied-directory",
             Self::DirectClient => "direct-client",
+            Self::Fenced => "fenced",
         }
     }
 

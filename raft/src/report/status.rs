@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::alarms::Alarm;
 use crate::types::NodeId;
+use crate::types::Peer;
 use crate::version;
 
 /// A node's role in its cluster.
@@ -171,7 +172,7 @@ impl NodeStatus {
 }
 
 /// A member's membership entry and status.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// The node id.
     pub id: NodeId,
@@ -181,6 +182,12 @@ pub struct MemberStatus {
     pub raft: String,
     /// `host:port` for clients, from the membership; empty until the node announces it.
     pub resp: String,
+    /// Its `node.zone`, from the membership.
+    #[serde(default)]
+    pub zone: String,
+    /// Its `node.site`, from the membership.
+    #[serde(default)]
+    pub site: String,
     /// When a connection to it was last opened from here, Unix milliseconds; 0 for never.
     pub connected_ms: u64,
     /// The node's own status; `None` if it did not reply.
@@ -191,6 +198,12 @@ impl MemberStatus {
     /// The entry of a node without a membership, from its own status.
     pub(crate) fn of(node: NodeStatus, voter: bool) -> Self {
         let (raft, resp) = (node.raft.clone(), node.resp.clone());
-        Self { id: node.id, voter, raft, resp, connected_ms: 0, node: Some(node) }
+        Self { id: node.id, voter, raft, resp, node: Some(node), ..Self::default() }
+    }
+
+    /// A member's entry, without its status.
+    pub(crate) fn of_peer(id: NodeId, peer: &Peer, voter: bool) -> Self {
+        let Peer { raft, resp, zone, site, .. } = peer.clone();
+        Self { id, voter, raft, resp, zone, site, ..Self::default() }
     }
 }

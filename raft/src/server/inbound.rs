@@ -12,6 +12,7 @@ use crate::network::message::{
 };
 use crate::network::traffic::Traffic;
 use crate::replica::Replica;
+use crate::site;
 use crate::snapshot::transfer::fetch::Wanted;
 use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
@@ -44,6 +45,8 @@ pub(crate) trait Inbound: Recipient {
     fn traffic(&self, from: NodeId) -> Arc<Traffic>;
     /// Handles a member's announcement of its address.
     fn announced(&self, member: NodeId, place: Peer) -> Boxed<'_, Announced>;
+    /// Handles a request about sites.
+    fn site(&self, request: site::peer::Request) -> Boxed<'_, site::peer::Answer>;
     /// Handles a request to join the cluster.
     fn join(&self, join: Join) -> Boxed<'_, Result<Joined, ChangeError>>;
     /// Starts a membership change, if this node leads.

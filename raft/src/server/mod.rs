@@ -27,6 +27,7 @@
 //! | `/membership/join` | the cluster's ID and members, for an admitted node; only for callers without a cluster |
 //! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
 //! | `/shard` | the result of a [request](crate::shard::local::Request) of another shard |
+//! | `/site` | the result of a [request](crate::site::peer::Request) about sites |
 //! | `/integrity` | the result of a [request](crate::integrity::Request) that compares or rebuilds a replica |
 //! | `/void` | this node's pledges and decisions about [voided commands](crate::voiding); also served before Raft starts |
 //! | `/witness` | evidence of this node's committed history, for a starting node |
@@ -58,6 +59,7 @@ use tls::Stream;
 
 use self::inbound::Inbound;
 use crate::election::state::Elections;
+use crate::error::ProposeError;
 use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
@@ -72,7 +74,6 @@ use crate::repair::conflict;
 use crate::shard;
 use crate::snapshot::transfer::receive::{ReceiveError, Receiving};
 use crate::time::remote_clock::Reading;
-use crate::types::Peer;
 use crate::voiding::Voiding;
 
 /// The timeout for receiving a request's header, which is also the idle timeout.
@@ -189,6 +190,11 @@ impl Server {
         if self.credentials.fences(caller.node, request.uri().path()) {
             return Err(fenced());
         }
+        if self.elections.is_fenced()
+            && ![path::SITE, path::STATUS, path::HEALTH].contains(&request.uri().path())
+        {
+            return Err(superseded());
+        }
         let voiding_at = |path: &str| self.voiding.get().filter(|_| request.uri().path() == path);
         if let Some(report) = voiding_at(path::STATUS).and_then(|voiding| voiding.status_report()) {
             return Ok(wire::encode_status(&report).into());
@@ -252,11 +258,13 @@ impl Server {
             }
             path::GIVE_WAY => {
                 let (gives_up, vote) = wire::decode(&small(body).await?)?;
+                node.replica().check_generation(gives_up).map_err(stopping)?;
                 let given = self.elections.give_way(node.raft(), || node.vote(), gives_up, vote).await;
                 Ok(Bytes::from_static(if given.map_err(stopping)? { &[1] } else { &[0] }).into())
             }
             path::ELECT => {
                 let gives_up = wire::decode_vote(small(body).await?)?;
+                node.replica().check_generation(gives_up).map_err(stopping)?;
                 let stood = self.elections.take_over(node.raft(), || node.vote(), gives_up).await;
                 stood.map_err(stopping)?;
                 Ok(Bytes::new().into())
@@ -285,8 +293,12 @@ impl Server {
                 let request = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
                 Ok(shard::local::answer(node.replica(), request).await.into())
             }
+            path::SITE => {
+                let request = wire::decode(&small(body).await?)?;
+                Ok(wire::encode(&node.site(request).await).into())
+            }
             path::ANNOUNCE => {
-                let place: Peer = wire::decode(&small(body).await?)?;
+                let place = wire::decode_place(&small(body).await?)?;
                 Ok(wire::encode(&node.announced(sender, place).await).into())
             }
             path::JOIN => Ok(wire::encode(&node.join(wire::decode(&small(body).await?)?).await).into()),
@@ -341,6 +353,11 @@ fn copied() -> Failure {
 /// The error for a peer that may disagree about voided commands.
 fn fenced() -> Failure {
     unavailable(FENCED.to_owned())
+}
+
+/// The error of a node whose site was taken over.
+fn superseded() -> Failure {
+    unavailable(ProposeError::Fenced.to_string())
 }
 
 /// Whether the sender's deadline has passed, or refers to the clock of an earlier process on this node.

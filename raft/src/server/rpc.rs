@@ -8,6 +8,7 @@ use hyper::StatusCode;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
+use super::superseded;
 use super::{Failure, Server, copied, fenced, starting, stopping};
 use crate::election::state::Trust;
 use crate::log_store::LogStore;
@@ -32,6 +33,9 @@ impl Server {
         let sender = caller.node;
         if !self.credentials.ledger.agrees_with(sender) {
             return Err(fenced());
+        }
+        if self.elections.is_fenced() {
+            return Err(superseded());
         }
         Ok(match question {
             RpcKind::Append if self.elections.trust() == Trust::Nothing => {
@@ -90,6 +94,7 @@ impl Server {
             RpcKind::Vote => {
                 let rpc: VoteRequest<NodeId> = wire::decode(&body)?;
                 let (candidate, its_log) = (rpc.vote, rpc.last_log_id);
+                node.replica().check_generation(candidate).map_err(stopping)?;
                 if !self.elections.may_vote_for(its_log) {
                     return Err(copied());
                 }
@@ -104,6 +109,7 @@ impl Server {
             }
             RpcKind::PreVote => {
                 let question: PreVote = wire::decode(&body)?;
+                node.replica().check_generation(question.vote).map_err(stopping)?;
                 wire::encode(&node.pre_vote(sender, &question)).into()
             }
             RpcKind::Confirm => {

@@ -100,6 +100,10 @@ impl Inbound for StubNode {
     fn traffic(&self, _: NodeId) -> Arc<Traffic> {
         Arc::new(Traffic::uncounted())
     }
+    fn site(&self, _: crate::site::peer::Request) -> Boxed<'_, crate::site::peer::Answer> {
+        unreachable!()
+    }
+
     fn announced(&self, _: NodeId, _: Peer) -> Boxed<'_, Announced> {
         unimplemented!()
     }

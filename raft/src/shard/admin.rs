@@ -37,7 +37,7 @@ impl ShardChange {
 /// Makes a change. The caller must have passed a linearizable read barrier.
 pub(crate) async fn change(replica: &Replica, change: ShardChange) -> Result<(), ShardError> {
     let record = || match local::record(replica) {
-        Some(record) if record.is_claimed_by(&replica.cluster_id) => Ok(record),
+        Some(record) if replica.has_claimed(&record) => Ok(record),
         Some(_) => Err(ShardError::Refused("the shard has not claimed its slots".to_owned())),
         None if replica.quarantine.is_active() => {
             Err(ShardError::unavailable("this node's data is being repaired"))

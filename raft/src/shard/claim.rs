@@ -1,4 +1,4 @@
-//! A restored or recovered shard may have missed a release, so it serves nothing until it has asked all the others.
+//! A shard that was restored, recovered or taken over may have missed a release, so it serves nothing until it has asked all the others.
 //!
 //! 1. Read the committed record of every shard that is not given up.
 //! 2. End each move that involves a shard which does not serve. Its source's record decides.
@@ -17,7 +17,7 @@ use super::{Group, ShardError, local};
 use crate::replica::Replica;
 
 /// A claim raises the version of the shard's entry by this much, so that the group which it replaces never catches up.
-const GENERATION: u64 = 1 << 32;
+const VERSION_STEP: u64 = 1 << 32;
 
 /// The terms of a claim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,9 +41,9 @@ struct Part {
 impl Part {
     async fn at(replica: &Replica, address: &str) -> Result<Self, ShardError> {
         let mut remote = Remote::connect(replica, address).await?;
-        let (record, cluster_id) = remote.identify().await?;
+        let (serves, record) = remote.identify().await?;
         remote.id = record.id;
-        Ok(Self { remote: Some(remote), serves: record.is_claimed_by(&cluster_id), record })
+        Ok(Self { remote: Some(remote), serves, record })
     }
 
     /// The shard with this ID, if it answers at one of the entry's addresses.
@@ -80,7 +80,7 @@ impl Claim {
                 "no shard has the data of slots {lost}; restore later backups, or accept the loss"
             ));
         }
-        let version = map.shards.get(&record.id).map_or(0, |own| own.version) + GENERATION;
+        let version = map.shards.get(&record.id).map_or(0, |own| own.version) + VERSION_STEP;
         map.shards.insert(record.id, local::describe(replica, version));
         replica.step(Step::Claim(map, record.slots())).await.map(drop)
     }
@@ -90,7 +90,7 @@ impl<'a> Survey<'a> {
     async fn take(replica: &'a Replica, claim: &Claim) -> Result<Self, ShardError> {
         let record = replica.step(Step::Read).await?;
         let (own, founder) = (record.id, record.map.founder);
-        let part = Part { remote: None, serves: record.is_claimed_by(&replica.cluster_id), record };
+        let part = Part { remote: None, serves: replica.has_claimed(&record), record };
         let mut survey = Self { replica, own, parts: [(own, part)].into() };
         for address in &claim.addresses {
             let part = Part::at(replica, address).await?;

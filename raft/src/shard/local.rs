@@ -16,6 +16,7 @@ use crate::host;
 use crate::network::wire;
 use crate::replica::Replica;
 use crate::task::boxed::Boxed;
+use crate::types::is_standby;
 use crate::types::{NodeId, Peer};
 use crate::version::WITH_SHARDS;
 
@@ -24,7 +25,7 @@ use crate::version::WITH_SHARDS;
 pub(crate) enum Request {
     /// Makes an empty cluster a shard of the caller's. The answer is its record.
     Join(SlotMap),
-    /// The answer is the committed record, and the ID of the Raft group.
+    /// The answer is whether the group serves the shard, and the committed record.
     Identify,
     /// Tells the caller's map. The answer is the shard's own, which may be outdated.
     Exchange(ShardId, SlotMap),
@@ -45,7 +46,7 @@ pub(crate) async fn answer(replica: &Replica, request: Request) -> Vec<u8> {
     match request {
         Request::Join(map) => wire::encode(&join(replica, map).await),
         Request::Identify => {
-            wire::encode(&replica.step(Step::Read).await.map(|record| (record, &replica.cluster_id)))
+            wire::encode(&replica.step(Step::Read).await.map(|record| (replica.has_claimed(&record), record)))
         }
         Request::Exchange(id, map) => {
             wire::encode(&async { learn(replica, &*is_meant(id)?, &map).await }.await)
@@ -88,7 +89,7 @@ fn admit(replica: &Replica, record: &Ownership, step: &Step) -> Result<(), Shard
     if is_parcel && replica.log.space().for_clients() != Room::Enough {
         return Err(ShardError::Refused("the target's disk is full".to_owned()));
     }
-    if (is_parcel || matches!(step, Step::Accept(..))) && !record.is_claimed_by(&replica.cluster_id) {
+    if (is_parcel || matches!(step, Step::Accept(..))) && !replica.has_claimed(record) {
         return Err(ShardError::Refused("the target has not claimed its slots".to_owned()));
     }
     Ok(())
@@ -107,7 +108,7 @@ pub(super) async fn learn(
 
 async fn join(replica: &Replica, map: SlotMap) -> Result<Ownership, ShardError> {
     let record = record(replica);
-    if record.as_ref().is_some_and(|record| !record.is_claimed_by(&replica.cluster_id)) {
+    if record.as_ref().is_some_and(|record| !replica.has_claimed(record)) {
         return Err(ShardError::Refused("the new shard is a restored copy of a shard".to_owned()));
     }
     let own = record.map(|record| record.id);
@@ -141,12 +142,17 @@ pub(super) fn record(replica: &Replica) -> Option<Arc<Ownership>> {
 
 /// This shard's entry in the map, with the leader first.
 pub(super) fn describe(replica: &Replica, version: u64) -> Shard {
-    let member =
-        |(id, peer): (&NodeId, &Peer)| Member { id: *id, resp: peer.resp.clone(), raft: peer.raft.clone() };
-    let mut members: Vec<_> = replica.leadership.metrics().membership_config.nodes().map(member).collect();
+    let membership = replica.membership();
+    let member = |(id, peer): (&NodeId, &Peer)| Member {
+        id: *id,
+        resp: peer.resp.clone(),
+        raft: peer.raft.clone(),
+        is_standby: is_standby(&membership, &peer.site),
+    };
+    let mut members: Vec<_> = membership.nodes().map(member).collect();
     let leader = replica.leadership.leader();
     members.sort_by_key(|member| Some(member.id) != leader);
-    Shard { version, cluster_id: replica.cluster_id.clone(), members }
+    Shard { version, cluster_id: replica.cluster_id.clone(), generation: replica.generation(), members }
 }
 
 impl Group for Replica {

@@ -69,8 +69,8 @@ impl Remote {
         self.call(Request::Join(map), self.timeout).await
     }
 
-    /// The committed record of whichever shard is there, and the ID of its Raft group.
-    pub(super) async fn identify(&self) -> Result<(Ownership, String), ShardError> {
+    /// Whether the group that is there serves its shard, and its committed record.
+    pub(super) async fn identify(&self) -> Result<(bool, Ownership), ShardError> {
         self.call(Request::Identify, self.timeout).await
     }
 

@@ -42,7 +42,7 @@ async fn drive_moves(replica: &Replica) {
     loop {
         let record = led(replica);
         let outcome = match record.as_deref().map(|record| (record, &record.state)) {
-            Some((record, State::Sending(terms, _))) if record.is_claimed_by(&replica.cluster_id) => {
+            Some((record, State::Sending(terms, _))) if replica.has_claimed(record) => {
                 mover.advance(record, Remote::refresh(&mut target, replica, &record.map, terms.target)).await
             }
             Some((_, State::Purging(_))) => {
@@ -90,7 +90,7 @@ async fn exchange_maps(replica: &Replica) {
                 || record.iter().flat_map(|record| record.others()).flat_map(|(_, shard)| &shard.members);
             replica.peers.retain_foreign(|address| members().any(|member| member.raft == address));
         }
-        let Some(record) = led(replica).filter(|record| record.is_claimed_by(&replica.cluster_id)) else {
+        let Some(record) = led(replica).filter(|record| replica.has_claimed(record)) else {
             continue;
         };
         let (mut map, version) = (record.map.clone(), record.own().map_or(0, |own| own.version));

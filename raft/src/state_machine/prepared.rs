@@ -6,6 +6,7 @@ use openraft::EntryPayload;
 use super::admission::Admission;
 use super::chunk_assembler::ChunkAssembler;
 use crate::applied_metadata::{AppliedMetadata, MarkError};
+use crate::generation::of_entry;
 use crate::history;
 use crate::types::{Entry, LogId, StoredMembership};
 use crate::voided::decision::Void;
@@ -40,7 +41,10 @@ impl Prepared {
         let mut hashes = Vec::with_capacity(entries.len());
         // The position after the newest batch. It is attached once another batch follows.
         let mut end = None;
+        let mut previous = mark.applied;
         for entry in entries {
+            let before = previous.replace(entry.log_id);
+            mark.forks.extend(before.filter(|before| of_entry(*before) != of_entry(entry.log_id)));
             mark.history = mark.history.map(|before| history::chain(before, &entry));
             hashes.extend(mark.history);
             pieces.meet(mark, entry.log_id);

@@ -277,7 +277,7 @@ impl Voiding {
             answer.ok().and_then(|answer| Some(wire::decode_status(&answer).ok()?.status))
         };
         let voter = membership.voter_ids().any(|voter| voter == id);
-        MemberStatus { id, voter, raft: peer.raft.clone(), resp: peer.resp.clone(), connected_ms: 0, node }
+        MemberStatus { node, ..MemberStatus::of_peer(id, peer, voter) }
     }
 }
 

@@ -16,6 +16,8 @@ pub struct Shard {
     pub version: u64,
     /// The ID of its Raft group.
     pub cluster_id: String,
+    /// The generation of that group, which rises when a standby site takes over.
+    pub generation: u64,
     /// Its members, with the leader first. Clients are redirected to that one.
     pub members: Vec<Member>,
 }
@@ -29,6 +31,8 @@ pub struct Member {
     pub resp: String,
     /// `host:port` of its Raft listener.
     pub raft: String,
+    /// Whether its site has no voters. No command waits for such a node.
+    pub is_standby: bool,
 }
 
 /// The owner of a slot. Every move raises the epoch, so the highest one is the most recent.

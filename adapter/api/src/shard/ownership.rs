@@ -201,10 +201,10 @@ impl Ownership {
         self.map.removed.contains(&self.id)
     }
 
-    /// Whether the Raft group with this ID may serve the shard's slots. One that was restored or recovered has another ID,
-    /// and may have missed a release. A group that the others have replaced or given up may not either.
-    pub fn is_claimed_by(&self, cluster_id: &str) -> bool {
-        self.own().is_some_and(|own| own.cluster_id == cluster_id)
+    /// Whether this Raft group may serve the shard's slots. One that was restored, recovered or taken over has another ID
+    /// or generation, and may have missed a release. A group that the others have replaced or given up may not either.
+    pub fn is_claimed_by(&self, cluster_id: &str, generation: u64) -> bool {
+        self.own().is_some_and(|own| own.cluster_id == cluster_id && own.generation == generation)
             && (!self.is_removed() || self.slots().is_empty())
     }
 

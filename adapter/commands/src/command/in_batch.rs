@@ -6,6 +6,7 @@
 
 use adapter_api::Reply;
 use adapter_api::batch::Batch;
+use adapter_api::delays::{self, Cause, Stopwatch};
 use adapter_api::effect_hash::{BatchHash, Hashed};
 use adapter_api::error::{Stop, StorageError, storage_error};
 use adapter_api::keyspace::{KeyspaceMut, Order};
@@ -15,6 +16,9 @@ use super::entry_budget::{DEFERRED, EntryBudget, Turn};
 use super::random::SeededRng;
 use super::transaction::Transaction;
 use super::{Handler, Spec, attribution, missing_keys, nested_call, resolve, run_resolved, scripting, shard};
+
+/// How much of an argument names a command that has delayed others.
+const CAUSE_BYTES: usize = 64;
 
 /// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
 /// error has changed nothing.
@@ -63,7 +67,7 @@ fn run_commands(
     missing_keys::begin_batch(keyspace, batch.version());
     let (mut number, mut transaction) = (0, Transaction::default());
     let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
-    let tracer = adapter_api::command_trace::current();
+    let (tracer, mut stopwatch) = (adapter_api::command_trace::current(), Stopwatch::start());
     while commands.next_into(&mut args)? {
         if let Some(trace) = &tracer {
             trace(Some(number));
@@ -84,8 +88,9 @@ fn run_commands(
             Turn::Optional(_) if batch.is_silent() => continue,
             Turn::Optional(room) | Turn::Required(room) => spec.and_then(|spec| {
                 let reply = run_resolved(keyspace, commands.database(), spec, &args, seed, room);
+                delays::note(stopwatch.lap(), || as_cause(spec, &args));
                 if let Some(hash) = hash.as_mut().filter(|_| !only_reads(spec)) {
-                    hash.push(called_name(spec, &args), std::mem::take(&mut keyspace.gathered().hash));
+                    hash.push(called(spec, &args).0, std::mem::take(&mut keyspace.gathered().hash));
                 }
                 reply
             }),
@@ -118,20 +123,27 @@ fn run_commands(
     Ok(replies)
 }
 
-/// The name of the command that the client has called, inside the internal ones that wrap it.
-fn called_name(spec: &Spec, args: &[&[u8]]) -> &'static str {
+/// The command that the client has called, inside the internal ones that wrap it: its name and arguments.
+fn called<'a>(spec: &Spec, args: &'a [&'a [u8]]) -> (&'static str, &'a [&'a [u8]]) {
     if !matches!(spec.handler, Handler::Nested(_)) {
-        return spec.name;
+        return (spec.name, args);
     }
     let inner = match attribution::called(args) {
         inner if inner.len() < args.len() => inner,
         [_, _terms, inner @ ..] if spec.name == scripting::SCRIPT => inner,
         _ => match nested_call(spec, args) {
             Ok(Some((_, inner))) => inner,
-            _ => return spec.name,
+            _ => return (spec.name, args),
         },
     };
-    resolve(inner).map_or(spec.name, |spec| called_name(spec, inner))
+    resolve(inner).map_or((spec.name, args), |spec| called(spec, inner))
+}
+
+/// The arguments of internal commands are left out, because they may hold passwords.
+fn as_cause(spec: &Spec, args: &[&[u8]]) -> Cause {
+    let (name, args) = called(spec, args);
+    let shown = args.iter().take(if name.starts_with("raft.") { 1 } else { 2 });
+    Cause::Command(shown.map(|arg| arg.iter().copied().take(CAUSE_BYTES).collect()).collect())
 }
 
 fn only_reads(spec: &Spec) -> bool {

@@ -21,6 +21,7 @@ const MANAGE: Flags = INSPECT.or(Flags::ADMIN).or(Flags::DANGEROUS);
 const TABLE: Flags = Flags::LOADING.or(Flags::STALE);
 
 const SHARDS_COST: &str = "O(N) where N is the number of shards";
+const MEMBERS_COST: &str = "O(N) where N is the number of members";
 const DATA_COST: &str = "O(N) where N is the size of the data";
 
 /// The commands of this group.
@@ -187,6 +188,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .doc("3.0.0", "Enables read-write queries for a connection to a Redis Cluster replica node.")
         .in_categories("@connection"),
     Spec::container("raft.shard", Group::Cluster, SHARD).doc("7.2.0", "A container for sharding commands."),
+    Spec::container("raft.site", Group::Cluster, SITE).doc("7.2.0", "A container for commands about sites."),
+    Spec::container("raft.config", Group::Cluster, CLUSTER_CONFIG)
+        .doc("7.2.0", "A container for commands about the options of all nodes."),
+    Spec::front("raft.slowlog", -1, Group::Cluster, MANAGE)
+        .doc("7.2.0", "Returns the newest slow commands of all nodes as JSON.")
+        .costs(MEMBERS_COST)
+        .syntax("[count]"),
     Spec::container("raft.snapshot", Group::Cluster, SNAPSHOT)
         .doc("7.2.0", "A container for snapshot and backup commands."),
 ];
@@ -211,6 +219,28 @@ static SHARD: &[Spec] = &[
         .costs(SHARDS_COST)
         .syntax("[FULL]"),
     cluster("sync", 2, SHARDS_COST, "Copies this shard's users, functions and settings to the others."),
+];
+
+/// `RAFT.SITE`.
+static SITE: &[Spec] = &[
+    Spec::help(Group::Cluster, "7.2.0"),
+    cluster("rejoin", 3, MEMBERS_COST, "Restarts the fenced nodes of a site as new members.").syntax("site"),
+    Spec::front("status", 2, Group::Cluster, INSPECT)
+        .doc("7.2.0", "Returns the sites with their nodes, roles and lag as JSON.")
+        .costs(MEMBERS_COST),
+    cluster("switch", 3, MEMBERS_COST, "Makes a site's nodes the voters, and the others learners.")
+        .syntax("site"),
+    cluster("takeover", -3, MEMBERS_COST, "Makes a site the active one without the consent of the other.")
+        .syntax("site [CONFIRM index]"),
+];
+
+/// `RAFT.CONFIG`.
+static CLUSTER_CONFIG: &[Spec] = &[
+    cluster("get", 3, MEMBERS_COST, "Returns the matching options of all nodes as JSON.")
+        .syntax("pattern:pattern"),
+    Spec::help(Group::Cluster, "7.2.0"),
+    cluster("set", 4, MEMBERS_COST, "Changes an option on all nodes, also across restarts.")
+        .syntax("option value"),
 ];
 
 /// `RAFT.SNAPSHOT`.

@@ -144,9 +144,10 @@ impl NodeLifecycle {
             enrollment.how,
             EnrollmentKind::Configured(_) | EnrollmentKind::Discovered(_) | EnrollmentKind::Founder(_)
         );
-        let known = members.into_iter().filter(|(id, _)| *id != enrollment.id).map(|(id, raft)| {
-            MemberStatus { id, voter, raft, resp: String::new(), connected_ms: 0, node: None }
-        });
+        let known = members
+            .into_iter()
+            .filter(|(id, _)| *id != enrollment.id)
+            .map(|(id, raft)| MemberStatus { id, voter, raft, ..MemberStatus::default() });
         let mut known: Vec<MemberStatus> = known.collect();
         known.sort_by_key(|member| member.id);
         let arriving =

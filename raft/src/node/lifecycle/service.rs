@@ -29,6 +29,7 @@ use crate::node::member::{Member, acknowledgements, metrics, report};
 use crate::replica::Replica;
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::shard::{self, ShardChange, ShardError};
+use crate::site::{SiteNode, SiteStatus, Takeover};
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::{repair, version};
@@ -132,6 +133,10 @@ impl DataService for NodeLifecycle {
         self.replica().map_or_else(Vec::new, |replica| replica.leadership.others())
     }
 
+    fn distant(&self) -> Vec<NodeId> {
+        self.replica().map_or_else(Vec::new, |replica| replica.leadership.distant())
+    }
+
     fn ask(
         &self,
         member: NodeId,
@@ -164,7 +169,7 @@ impl DataService for NodeLifecycle {
 
     fn has_claimed(&self, record: &Ownership) -> bool {
         // Until Raft has started, the node serves nothing anyway.
-        self.replica().is_none_or(|replica| record.is_claimed_by(&replica.cluster_id))
+        self.replica().is_none_or(|replica| replica.has_claimed(record))
     }
 
     fn applies_own_entries(&self) -> bool {
@@ -219,6 +224,7 @@ impl AdminService for NodeLifecycle {
     fn publish_metrics(&self) {
         if let Some(member) = self.member.get() {
             metrics::publish(&member.replica, member.leader_changes.count());
+            member.sites.publish_metrics();
         }
     }
 
@@ -269,6 +275,26 @@ impl AdminService for NodeLifecycle {
             let member = self.running().map_err(|error| ShardError::Refused(error.to_string()))?;
             shard::admin::change(&member.replica, change).await
         })
+    }
+
+    fn sites(&self) -> Vec<SiteStatus> {
+        self.member.get().map_or_else(Vec::new, |member| member.sites.status())
+    }
+
+    fn survey_sites(&self) -> Boxed<'_, Vec<SiteStatus>> {
+        let Some(member) = self.member.get() else { return Box::pin(ready(Vec::new())) };
+        Box::pin(async {
+            member.sites.exchange().await;
+            member.sites.status()
+        })
+    }
+
+    fn take_over(&self, site: String, confirmed: Option<u64>) -> Boxed<'_, Result<Takeover, ChangeError>> {
+        Box::pin(async move { self.running()?.sites.take_over(&site, confirmed).await })
+    }
+
+    fn rejoin_site(&self, site: String) -> Boxed<'_, Result<Vec<SiteNode>, ChangeError>> {
+        Box::pin(async move { self.running()?.sites.rejoin(&site).await })
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {

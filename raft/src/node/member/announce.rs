@@ -1,6 +1,6 @@
-//! Keeps this member's addresses in the membership up to date.
+//! Keeps this member's addresses and labels in the membership up to date.
 //!
-//! The membership holds each member's Raft and client address. A member whose entry differs from its configuration
+//! The membership holds each member's Raft and client address, zone and site. A member whose entry differs from its configuration
 //! tells the leader, which commits the change. A node that restarts at a new address therefore contacts its peers at
 //! their known addresses, and they learn its new one. A member can change only its own entry, and never a vote.
 
@@ -17,6 +17,7 @@ use crate::network::wire::Malformed;
 use crate::network::{path, wire};
 use crate::replica::Replica;
 use crate::types::{NodeId, Peer};
+use crate::version::WITH_SITES;
 
 /// How often a member checks its entry, in addition to after every cluster change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,6 +51,8 @@ fn own_place(config: &conf::ClusterConfig) -> Peer {
     Peer {
         raft: reachable(config.advertised_raft()),
         resp: reachable(config.advertised_resp()),
+        zone: config.node.zone.clone(),
+        site: config.node.site.clone(),
         ..Peer::default()
     }
 }
@@ -85,7 +88,9 @@ pub(super) async fn run(replica: Arc<Replica>) {
 /// Whether this node's entry is up to date. A non-member has no entry to update.
 fn is_announced(replica: &Replica) -> bool {
     let Some(known) = replica.leadership.place(replica.id) else { return true };
-    known == own_place_beside(replica, &known)
+    let own = own_place_beside(replica, &known);
+    let has_labels = replica.cluster_version() >= WITH_SITES;
+    known == if has_labels { own } else { Peer { zone: known.zone.clone(), site: known.site.clone(), ..own } }
 }
 
 /// This member's entry. An address that it cannot advertise keeps its `known` value.
@@ -93,7 +98,7 @@ fn own_place_beside(replica: &Replica, known: &Peer) -> Peer {
     let own = own_place(&replica.config.load());
     let or = |own: String, known: &str| if own.is_empty() { known.to_owned() } else { own };
     let (raft, resp) = (or(own.raft, &known.raft), or(own.resp, &known.resp));
-    Peer { raft, resp, data: Some(replica.log.data()), ..*known }
+    Peer { raft, resp, data: Some(replica.log.data()), zone: own.zone, site: own.site, ..*known }
 }
 
 async fn announce(replica: &Replica) -> Result<Announced, AnnounceError> {
@@ -126,7 +131,7 @@ async fn announce(replica: &Replica) -> Result<Announced, AnnounceError> {
 async fn announce_to(replica: &Replica, node: NodeId, place: &Peer) -> Result<Announced, AnnounceError> {
     let pool = replica.leadership.peer(node).ok_or(AnnounceError::NoMember(node))?;
     let deadline = Instant::now() + replica.request_timeout() + ANSWER_TIMEOUT;
-    Ok(wire::decode(&pool.call(path::ANNOUNCE, wire::encode(place), deadline).await?)?)
+    Ok(wire::decode(&pool.call(path::ANNOUNCE, wire::encode_place(place), deadline).await?)?)
 }
 
 /// Handles another member's announcement.
@@ -141,6 +146,9 @@ pub(super) async fn place_announced(replica: &Replica, node: NodeId, place: Peer
         if !is_unknown && !is_valid(address) {
             return Announced::Refused(format!("{address:?} is not a valid address"));
         }
+    }
+    if let Some(label) = [&place.zone, &place.site].into_iter().find(|it| conf::value::label(it).is_err()) {
+        return Announced::Refused(format!("{label:?} is not a valid label"));
     }
     set_addresses(replica, node, place).await
 }

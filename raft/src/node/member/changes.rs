@@ -11,6 +11,7 @@ use crate::membership::request;
 use crate::membership::transfer::TransferMode;
 use crate::network::path;
 use crate::replica::Replica;
+use crate::site;
 use crate::types::NodeId;
 
 /// How long a joining node has to authenticate.
@@ -44,6 +45,9 @@ impl Changes {
     pub(crate) async fn change(&self, change: Change) -> Result<NodeId, ChangeError> {
         if self.replica.elections.is_removed() {
             return Err(ChangeError::NoCluster);
+        }
+        if matches!(change, Change::Switch { .. }) {
+            site::check_version(&self.replica)?;
         }
         let id = self.ask_for(&change).await?;
         request::ended(&self.replica.leadership, &change, id, || self.replica.manager.view()).await?;

@@ -16,6 +16,7 @@ use crate::proposer::Waiting;
 use crate::replica::Replica;
 use crate::report::alarms::Alarms;
 use crate::server::inbound::Inbound;
+use crate::site;
 use crate::snapshot::incoming_files::IncomingFiles;
 use crate::snapshot::store::SnapshotStore;
 use crate::snapshot::transfer::fetch::{Asked, Wanted};
@@ -143,6 +144,10 @@ impl Inbound for Member {
 
     fn fetch(&self, wanted: Wanted, arrived: Option<Head>) -> Boxed<'_, Result<Outgoing, String>> {
         Box::pin(self.responder.fetch(wanted, Asked::Resumable(arrived)))
+    }
+
+    fn site(&self, request: site::peer::Request) -> Boxed<'_, site::peer::Answer> {
+        Box::pin(self.sites.answer(request))
     }
 
     fn pre_vote(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer {

@@ -43,8 +43,9 @@ impl Refusal {
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory> {
         if self.replica.alarms.is_raised(Kind::Refused) {
-            return Err(OtherHistory);
+            return Err(OtherHistory::Conflict);
         }
+        self.replica.check_generation(leader)?;
         let applied = self.replica.applied();
         let Some(committed) = self.replica.log.committed().max(applied) else { return Ok(()) };
         // The vote is read after the commit point: only leaders from this vote on must have that entry.
@@ -58,7 +59,7 @@ impl Refusal {
         let leader = leader.leader_id.node_id;
         let how = format!("it has committed entry {committed}, but the leader, node {leader}, has {entry}");
         self.refuse(StartError::Conflict { node: self.replica.id, how });
-        Err(OtherHistory)
+        Err(OtherHistory::Conflict)
     }
 
     /// Records that this node's data contradicts its cluster, and exits the process.

@@ -36,7 +36,10 @@ pub(super) async fn run(replica: Arc<Replica>, reads: Arc<Reads>) {
 /// Whether an election that began at `since` can be expected to end soon.
 async fn expects_leader(replica: &Replica, since: Instant) -> bool {
     let silence = replica.leadership.silence();
-    if !replica.proxies.has_majority() || since.elapsed() > replica.request_timeout() + silence {
+    if !replica.proxies.has_majority()
+        || replica.elections.is_fenced()
+        || since.elapsed() > replica.request_timeout() + silence
+    {
         return false;
     }
     // A leader has waited for two election timeouts by now, a follower for one.

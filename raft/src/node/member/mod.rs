@@ -31,6 +31,7 @@
 //! | [`scrub`] | task: detects corrupt files |
 //! | [`timekeeper`] | task: keeps the log time |
 //! | [`watchdog`] | task: detects a slow disk or storage |
+//! | [`leader_zone`] | task: returns leadership to its zone |
 //! | [`log_check`] | stops a member whose log contradicts its cluster |
 //! | [`rejoining`] | admits a node that replaces a member |
 
@@ -46,6 +47,7 @@ mod coordinator;
 mod disk_watch;
 mod inbound;
 mod introduction;
+mod leader_zone;
 pub(crate) mod log_check;
 mod majority;
 pub(super) mod metrics;
@@ -83,6 +85,7 @@ use crate::error::{ProposeError, ReadError};
 use crate::network::message::InitialState;
 use crate::replica::Replica;
 use crate::replication::commits::Commits;
+use crate::site::Sites;
 use crate::task::boxed::Boxed;
 
 /// How long a shutdown waits for the writes in flight.
@@ -98,6 +101,7 @@ pub(super) struct Member {
     pub(super) changes: Changes,
     pub(super) cluster_map: Arc<ClusterMap>,
     pub(super) leader_changes: Arc<LeaderChanges>,
+    pub(super) sites: Arc<Sites>,
     /// The cluster's initial state, if this member is a founder.
     beginning: Option<InitialState>,
     commits: Arc<Commits>,
@@ -117,6 +121,9 @@ impl Member {
     ) -> Boxed<'_, Result<Committed, ProposeError>> {
         if self.replica.elections.is_removed() {
             return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
+        }
+        if self.replica.elections.is_fenced() {
+            return Box::pin(std::future::ready(Err(ProposeError::Fenced)));
         }
         if self.replica.progress.borrow().is_loading() {
             return Box::pin(async move {

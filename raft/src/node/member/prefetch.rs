@@ -29,7 +29,8 @@ pub(super) async fn prefetch(replica: &Replica, commands: &CommandBuffer) {
         now_ms,
     };
     let (leadership, mut peers) = (replica.leadership.clone(), replica.leadership.others());
-    peers.retain(|peer| !replica.health.is_down(*peer));
+    let distant = leadership.distant();
+    peers.retain(|peer| !replica.health.is_down(*peer) && !distant.contains(peer));
     // A task of its own, because the local work may block this one.
     let remote = crate::spawn(async move { ask::<()>(&leadership, peers, &request, MAX_RUN_WAIT).await });
     let remote = AbortOnDropHandle::new(remote);

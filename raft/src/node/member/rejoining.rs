@@ -52,16 +52,12 @@ impl Changes {
                 }
                 return Err(ChangeError::Busy("an earlier replacement is still in progress".to_owned()));
             }
-            TargetRole::Voter if votes => {
-                self.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
-            }
-            TargetRole::Voter | TargetRole::Learner if !votes => {
+            TargetRole::Voter if !votes => {
                 self.change(Change::Remove { id: old, force: false }).await?;
-                let id = self.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
-                if peer.target == TargetRole::Learner {
-                    self.ask_for(&Change::Demote { id, force: false }).await?;
-                }
-                id
+                self.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?
+            }
+            TargetRole::Voter | TargetRole::Learner if votes == (peer.target == TargetRole::Voter) => {
+                self.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
             }
             _ => return Err(ChangeError::Busy("the member at this address is being changed".to_owned())),
         };

@@ -25,7 +25,11 @@ pub(crate) fn node_status(replica: &Replica) -> NodeStatus {
     NodeStatus {
         id: replica.id,
         cluster_id: replica.cluster_id.clone(),
-        role: if replica.elections.is_removed() { Role::Removed } else { role(metrics.state) },
+        role: match metrics.state {
+            _ if replica.elections.is_removed() => Role::Removed,
+            _ if replica.elections.is_fenced() => Role::Learner,
+            state => role(state),
+        },
         // `current_term` runs ahead of the saved vote while a snapshot is installed, and a crash would lower it.
         term: metrics.vote.leader_id.term,
         leader: replica.leadership.leader(),
@@ -59,9 +63,8 @@ pub(crate) fn known_members(replica: &Replica) -> Vec<MemberStatus> {
     let membership = replica.raft.server_metrics().borrow().membership_config.membership().clone();
     let voters: Vec<NodeId> = membership.voter_ids().collect();
     let member = |(&id, peer): (&NodeId, &Peer)| {
-        let Peer { raft, resp, .. } = peer.clone();
         let node = (id == replica.id).then(|| node_status(replica));
-        MemberStatus { id, voter: voters.contains(&id), raft, resp, connected_ms: 0, node }
+        MemberStatus { node, ..MemberStatus::of_peer(id, peer, voters.contains(&id)) }
     };
     membership.nodes().map(member).collect()
 }

@@ -28,6 +28,7 @@ use crate::replication::client::RaftNetworkClients;
 use crate::replication::commits::Commits;
 use crate::server::Server;
 use crate::server::inbound::Inbound;
+use crate::site::fence;
 use crate::start_error::StartError;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
@@ -55,6 +56,9 @@ impl Member {
         let peers = Peers::new(credentials.clone(), how.places());
         let plaintext = credentials.plaintext.clone();
         let elections = Elections::configured(&config.raft);
+        if fence::is_recorded(&config.node.data_dir) {
+            elections.fence();
+        }
         let server = Server::new(credentials, MAX_BODY_BYTES, Arc::clone(&elections));
         let voiding = Voiding::new(id, live.clone(), peers.clone(), ledger);
         server.serve_voiding(Arc::clone(&voiding));
@@ -114,6 +118,8 @@ impl Member {
             Components { id, live, raft, log, machine, peers, elections, lease, clock, health, proxies };
         let member = Self::new(parts.assemble(), beginning, commits, failed_snapshots);
         contact.attach(member.replica.leadership.clone());
+        // A site that was taken over must not serve, not even briefly.
+        member.sites.start().await;
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
         member.spawn_tasks(serving, matched);
         member.spawn_checks();

@@ -1,6 +1,8 @@
 //! Builds a member's parts and spawns its tasks.
 
+use adapter::delays::{self, Cause};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::time::Instant;
 
 use conf::Live;
@@ -11,6 +13,7 @@ use super::apply_lag::ApplyLag;
 use super::changes::Changes;
 use super::cluster_map::ClusterMap;
 use super::comparison::Comparison;
+use super::leader_zone;
 use super::log_check::Refusal;
 use super::resignation::Resignation;
 use super::responder::Responder;
@@ -21,6 +24,7 @@ use super::{
 };
 use crate::consensus::{ConsensusDeps, RaftConsensus};
 use crate::election::leadership::Leadership;
+use crate::election::leadership::Route;
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
 use crate::integrity::content::Participant;
@@ -46,6 +50,7 @@ use crate::replication::commits::Commits;
 use crate::replication::matched::Matched;
 use crate::report::logger::RaftLogger;
 use crate::shard;
+use crate::site::Sites;
 use crate::state_machine::machine::Machine;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
@@ -187,6 +192,7 @@ impl Member {
             beginning,
             commits,
             leader_changes: Arc::default(),
+            sites: Arc::new(Sites::new(replica())),
             backlog: Backlog::default(),
             tasks: Mutex::default(),
         })
@@ -220,6 +226,8 @@ impl Member {
             spawn(upkeep::exit_on_core_failure(raft.clone(), stopping, before_exit)),
             spawn(announce::run(replica())),
             spawn(shard::task::run(replica())),
+            spawn(Arc::clone(&self.sites).run()),
+            spawn(leader_zone::run(replica())),
         ];
         self.tasks().extend(tasks);
     }
@@ -251,7 +259,15 @@ impl Member {
 async fn follow_leader(replica: Arc<Replica>, leader_changes: Arc<LeaderChanges>) {
     let mut leadership = replica.leadership.clone();
     replica.proxies.set_leader(leadership.leader_of_term());
+    let mut lost_at = None;
     while leadership.changed().await {
+        if leadership.route() == Route::Nowhere {
+            // The old leader has been silent for a while, unless it has handed over.
+            let silence = replica.elections.last_heard().map_or(Duration::ZERO, |heard| heard.elapsed());
+            lost_at.get_or_insert_with(|| (Instant::now(), silence.min(leadership.silence())));
+        } else if let Some((at, silence)) = lost_at.take() {
+            delays::note(at.elapsed() + silence, || Cause::Election);
+        }
         leader_changes.see(leadership.leader());
         replica.proxies.set_leader(leadership.leader_of_term());
         replica.proposer.route_changed();

@@ -73,7 +73,9 @@ impl Purger {
         };
         let has_room = log.space().room() == Room::Enough;
         let mut upto = if has_room { unneeded(snapshot, sizes, config) } else { snapshot };
-        let refill = followers.refilling_from(purged, upto, &health.impaired()).filter(|_| has_room);
+        // Writes are not slowed for a standby site.
+        let exempt = [health.impaired(), replica.leadership.distant()].concat();
+        let refill = followers.refilling_from(purged, upto, &exempt).filter(|_| has_room);
         let mut delay = Duration::ZERO;
         if let Some(taken) = followers.taken_from(purged).filter(|taken| *taken < upto) {
             let free = free_disk().await;
