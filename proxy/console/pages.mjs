@@ -13,6 +13,7 @@ import { panel } from './panel.mjs';
 import { commandPrompt } from './prompt.mjs';
 import { slowLogCard } from './slow-log.mjs';
 import { shardsCard } from './shards.mjs';
+import { sitesCard } from './sites.mjs';
 import { backupCard, hasKiwi, kiwiCard, storageCard } from './storage.mjs';
 import { recentEventsCard, timelineCard } from './timeline.mjs';
 import { choice, empty, facts, status } from './widgets.mjs';
@@ -39,6 +40,7 @@ export const PAGES = {
     render: ofCluster((model, cluster) => [
       summary(model, cluster),
       cluster.shards.length > 0 && shardsCard(cluster),
+      cluster.sites.length > 1 && sitesCard(cluster),
       membersCard(model, cluster),
       grid(chartCard(cluster, 'throughput'), chartCard(cluster, 'writes'), linksCard(cluster), recentEventsCard(model, cluster)),
     ]),

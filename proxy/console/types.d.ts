@@ -94,6 +94,7 @@ interface Cluster {
   conditions: { name: string; severity: string; node: number | null; message: string; remedy: string }[];
   /** Empty unless sharding is enabled. */
   shards: Shard[];
+  sites: { name: string; role: 'active' | 'standby' | 'fenced'; lag_seconds: number; nodes: { id: number }[] }[];
   /** `cluster.size`; 0 if the members have fixed ids. */
   size: number;
   rejoin: boolean;
@@ -107,7 +108,8 @@ interface Cluster {
 interface SlowLog {
   threshold_us: number;
   total: number;
-  entries: { id: number; time_ms: number; duration_us: number; arguments: string[]; address: string; client: string }[];
+  silent: number[];
+  entries: { node: number; id: number; time_ms: number; duration_us: number; arguments: string[]; address: string; client: string }[];
 }
 
 /** `GET /ui/state` for a user who is signed in. */

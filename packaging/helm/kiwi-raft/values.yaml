@@ -83,6 +83,9 @@ fullnameOverride: ""
 
 podAnnotations: {}
 podLabels: {}
+# Spreads the pods evenly over the zones, unless topologySpreadConstraints is set. From Kubernetes 1.35, each node also
+# takes its node.zone from there.
+zoneAware: false
 # Empty to prefer a different machine for each pod.
 affinity: {}
 nodeSelector: {}

@@ -27,8 +27,10 @@ impl Blocked {
             let leads = known.place == LeaderPlace::Here;
             {
                 let _turn = self.informing();
-                self.queue
-                    .reset(leads.then(|| LeaderTerm { term: known.term, others: self.handle.others() }));
+                // Pushes do not wait for a standby site to register its clients.
+                let (mut others, distant) = (self.handle.others(), self.handle.distant());
+                others.retain(|member| !distant.contains(member));
+                self.queue.reset(leads.then_some(LeaderTerm { term: known.term, others }));
             }
             // Wake the blocked connections, because some must follow the leader.
             self.waiters.nudge_all();

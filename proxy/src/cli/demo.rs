@@ -22,7 +22,7 @@ use clap::parser::ValueSource;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use console::Report;
-use directory::{Directory, node_dir};
+use directory::{Directory, SITES, Shape, node_dir};
 use process::Process;
 use servers::{Executable, Server};
 
@@ -49,6 +49,8 @@ struct Demo {
     nodes: Vec<DemoNode>,
     /// How many of them form one cluster. Several clusters are shards.
     group: usize,
+    /// The sites that share each cluster equally.
+    sites: usize,
     /// Each node's storage server, if the backend has one. They are stopped after the nodes.
     servers: Vec<Server>,
     /// The HTTP port of each node.
@@ -63,21 +65,21 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     // Locks the directory until the nodes have exited.
     let home = Directory::open(args.get_one::<String>("dir").map(PathBuf::from))?;
     let given = |name: &str| args.value_source(name) == Some(ValueSource::CommandLine);
-    let nodes = args.get_one::<u16>("nodes").copied().filter(|_| given("nodes"));
+    let number = |name| args.get_one::<u16>(name).copied().filter(|_| given(name));
     let backend = args.get_one::<String>("backend").map(String::as_str).filter(|_| given("backend"));
-    let shards = args.get_one::<u16>("shards").copied().filter(|_| given("shards"));
-    let (group, shards, backend) = home.shape(nodes, shards, backend)?;
-    let count = group * shards;
+    let shape = home.shape(number("nodes"), number("sites"), number("shards"), backend)?;
+    let count = shape.nodes * shape.sites * shape.shards;
     let port = *args.get_one::<u16>("port").unwrap_or(&6400);
-    let program = Executable::of(&backend, args)?;
+    let program = Executable::of(&shape.backend, args)?;
     let stop = stop::flag()?;
     let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
     let certificates = args.get_flag("tls").then(|| make_certificates(home.path(), count)).transpose()?;
-    write_configs(home.path(), &consoles, group, port, &backend, certificates.as_deref())?;
+    write_configs(home.path(), &consoles, &shape, port, certificates.as_deref())?;
     let mut demo = Demo {
         dir: home.path().to_owned(),
         nodes: Vec::new(),
-        group: group.into(),
+        group: (shape.nodes * shape.sites).into(),
+        sites: shape.sites.into(),
         servers: Vec::new(),
         consoles,
         certificates,
@@ -110,8 +112,12 @@ impl Demo {
 
     fn show(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
         for (nodes, consoles) in self.nodes.chunks_mut(self.group).zip(self.consoles.chunks(self.group)) {
-            if !wait_for_leader(nodes, consoles, stop)? {
-                return Ok(());
+            // One node of the first site will do. Those of the second must all have joined.
+            let first = self.group / self.sites;
+            for ports in std::iter::once(&consoles[..first]).chain(consoles[first..].chunks(1)) {
+                if !wait_for_leader(nodes, ports, stop)? {
+                    return Ok(());
+                }
             }
         }
         if self.nodes.len() > self.group {
@@ -148,15 +154,21 @@ impl Demo {
         let leaders = self.groups().filter_map(|(nodes, consoles)| leader(nodes, &reports(consoles)));
         let (leaders, shards) = (Vec::from_iter(leaders.map(|(node, _)| node.id)), self.groups().count());
         let of_shards = if shards > 1 { format!("{shards} shards of ") } else { String::new() };
-        println!("A cluster of {of_shards}{} runs in {}:", self.group, self.dir.display());
+        let (of_sites, size) = (if self.sites > 1 { "2 sites of " } else { "" }, self.group / self.sites);
+        println!("A cluster of {of_shards}{of_sites}{size} runs in {}:", self.dir.display());
         for (index, node) in self.nodes.iter().enumerate() {
             let role = if leaders.contains(&node.id) { "leader" } else { "follower" };
+            let site = if self.sites > 1 {
+                format!("site {}  ", SITES[index % self.group / size])
+            } else {
+                String::new()
+            };
             let server = self.servers.get(index);
             let server = server.map(|server| {
                 format!("  its {} 127.0.0.1:{}  pid {}", server.title, server.port, server.process.pid())
             });
             println!(
-                "  node {}  127.0.0.1:{}  {role:8}  pid {}{}",
+                "  node {}  127.0.0.1:{}  {site}{role:8}  pid {}{}",
                 node.id,
                 node.port,
                 node.process.pid(),
@@ -184,6 +196,9 @@ impl Demo {
                 server.port, server.title
             );
         }
+        if self.sites > 1 {
+            println!("  raft-proxy ctl site status{tls} --addr 127.0.0.1:{first}");
+        }
         println!("  raft-proxy status{tls} --addr 127.0.0.1:{first}");
         println!("Ctrl-C stops everything.");
     }
@@ -208,9 +223,8 @@ fn check_ports(count: u16, port: u16, with_servers: bool) -> Result<Vec<u16>, Fa
 fn write_configs(
     dir: &Path,
     consoles: &[u16],
-    group: u16,
+    shape: &Shape,
     port: u16,
-    backend: &str,
     certificates: Option<&Path>,
 ) -> Result<(), Failure> {
     let secret_file = dir.join("secret");
@@ -226,21 +240,28 @@ fn write_configs(
         }
     };
     let nodes = || (1..).zip(consoles);
-    let members: Vec<String> =
-        nodes().map(|(id, _)| format!("\"{id}=127.0.0.1:{}\"", port + RAFT_PORT_OFFSET + id - 1)).collect();
+    let (backend, group) = (&*shape.backend, shape.nodes * shape.sites);
+    let raft = |id| format!("127.0.0.1:{}", port + RAFT_PORT_OFFSET + id - 1);
     for (id, console) in nodes() {
         let node = node_dir(dir, id);
         private::make_directory(&node)?;
+        let (site, founders) =
+            ((id - 1) % group / shape.nodes, ((id - 1) / group * group + 1..).take(shape.nodes.into()));
+        let cluster = match site {
+            0 => format!("members = {:?}", Vec::from_iter(founders.map(|id| format!("{id}={}", raft(id))))),
+            _ => format!("join = {:?}", Vec::from_iter(founders.map(raft))),
+        };
+        let site =
+            if shape.sites > 1 { format!("site = {:?}\n", SITES[usize::from(site)]) } else { String::new() };
         let text = format!(
-            "[node]\nid = {id}\ndata_dir = {:?}\ncache_memory = \"512MiB\"\n\n\
+            "[node]\nid = {id}\n{site}data_dir = {:?}\ncache_memory = \"512MiB\"\n\n\
              [listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
              http = \"127.0.0.1:{console}\"\n\n\
              [metrics]\nhistory_interval = \"1s\"\n\n\
-             [cluster]\nsecret = {secret:?}\nmembers = [{}]\n\n[storage]\nkind = {backend:?}\n{}",
+             [cluster]\nsecret = {secret:?}\n{cluster}\n\n[storage]\nkind = {backend:?}\n{}",
             node.join("data").display().to_string(),
             port + id - 1,
             port + RAFT_PORT_OFFSET + id - 1,
-            members[usize::from((id - 1) / group * group)..][..group.into()].join(", "),
             if adapter::servers().any(|(name, _)| name == backend) {
                 format!("address = \"127.0.0.1:{}\"\n", port + id - 1 + servers::PORT_OFFSET)
             } else {

@@ -87,7 +87,7 @@ fn exit_code() -> u8 {
     };
     let ended = run(&matches);
     crate::telemetry::flush();
-    match ended {
+    match if raft::failure::wants_restart() { Err(stop::restart()) } else { ended } {
         Ok(()) => 0,
         Err(failure) => {
             print_error(&failure.to_string(), failure.exit_code());
@@ -246,6 +246,15 @@ fn command() -> Command {
                     )
                     .default_value("1")
                     .value_parser(value_parser!(u16).range(1..=8)),
+                )
+                .arg(
+                    option(
+                        "sites",
+                        "N",
+                        "1, or 2 for a standby site of --nodes; by default, the number in DIR",
+                    )
+                    .default_value("1")
+                    .value_parser(value_parser!(u16).range(1..=2)),
                 )
                 .arg(
                     option(

@@ -1,6 +1,7 @@
 //! Process exit, and the termination signals SIGTERM and SIGINT (Ctrl-C).
 
 use std::io;
+use std::os::unix::process::CommandExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,6 +16,16 @@ const INTERRUPTED: u8 = 130;
 /// another thread is still using a database.
 pub(super) fn exit(code: u8) -> ! {
     signal_hook::low_level::exit(code.into())
+}
+
+/// Replaces this process with a new run of its command line. Returns only if that fails.
+pub(super) fn restart() -> Failure {
+    let mut args = std::env::args_os();
+    let name = args.next().unwrap_or_default();
+    let failed = std::env::current_exe()
+        .map(|program| std::process::Command::new(program).arg0(name).args(args).exec());
+    let (Ok(error) | Err(error)) = failed;
+    Failure::because("cannot restart")(error)
 }
 
 /// Handlers for SIGTERM and SIGINT, which replace the signals' default action.

@@ -1,6 +1,8 @@
 //! Output that fits the terminal. Without one, and without `COLUMNS`, nothing is wrapped.
 
+use clap::ArgMatches;
 use serde::Serialize;
+use std::io::Write;
 use tabled::settings::peaker::Priority;
 use tabled::settings::{Style, Width};
 use tabled::{Table, Tabled};
@@ -35,4 +37,19 @@ pub(super) fn print_wrapped(text: &impl ToString) {
         line += word;
     }
     println!("{line}");
+}
+
+/// Asks a question, unless `--yes` was given. Fails unless the answer is yes.
+pub(super) fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
+    if args.get_flag("yes") {
+        return Ok(());
+    }
+    print!("{question} [y/N] ");
+    let mut answer = String::new();
+    let read = std::io::stdout().flush().and_then(|()| std::io::stdin().read_line(&mut answer));
+    read.map_err(Failure::because("cannot read the answer"))?;
+    match &*answer.trim().to_ascii_lowercase() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::Failed("not confirmed; pass --yes to skip the prompt".to_owned())),
+    }
 }

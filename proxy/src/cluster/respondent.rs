@@ -18,6 +18,8 @@
 //! | 14 | the state of the shard |
 //! | 15 | the users, functions and settings of another shard |
 //! | 16 | an undelivered element whose key has moved here |
+//! | 17 | the member's options |
+//! | 18 | its slow log |
 //!
 //! An unknown topic or a malformed request gets an empty response.
 
@@ -39,6 +41,7 @@ use super::adoption::{Adoption, relay};
 use super::content;
 use crate::blocked::Blocked;
 use crate::config::cluster_settings::ClusterSettings;
+use crate::config::comparison;
 use crate::eviction::Eviction;
 use crate::pubsub::{LogLink, PeerSequences, Subscriptions};
 use crate::sharding::common;
@@ -80,6 +83,10 @@ pub(crate) enum Topic {
     Common = 15,
     /// [`crate::blocked`]
     PutBack = 16,
+    /// [`crate::config::comparison`]
+    Options = 17,
+    /// [`crate::stats::slow_log`]
+    SlowLog = 18,
 }
 
 /// The JSON answers of those members that give one within a second.
@@ -137,14 +144,15 @@ pub(crate) struct Responder {
     pub(crate) replicas: Arc<crate::replicas::Replicas>,
     pub(crate) pause: Arc<crate::clients::pause::Pause>,
     pub(crate) sentinel_address: Bytes,
+    pub(crate) slow_log: Arc<crate::stats::slow_log::SlowLog>,
     pub(crate) backups: Arc<crate::backup::status::Status>,
 }
 
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
         use Topic::{
-            Adoption, Backup, Blocked, Common, Content, Eviction, Pause, PubSub, PubSubAfter, PutBack, Relay,
-            Replicas, Sentinel, Settings, Shard, ShardPubSub,
+            Adoption, Backup, Blocked, Common, Content, Eviction, Options, Pause, PubSub, PubSubAfter,
+            PutBack, Relay, Replicas, Sentinel, Settings, Shard, ShardPubSub, SlowLog,
         };
         let code = question.try_get_u8().ok()?;
         Some(
@@ -165,6 +173,8 @@ impl Responder {
                 Shard,
                 Common,
                 PutBack,
+                Options,
+                SlowLog,
             ]
             .into_iter()
             .find(|topic| *topic as u8 == code)?
@@ -189,6 +199,10 @@ impl Responder {
                 }
                 Common => common::respond(&*self.handle.upgrade()?, &question).await?,
                 PutBack => self.blocked.upgrade()?.take_moved(&question)?,
+                Options => serde_json::to_vec(&comparison::shown(&self.config.load())).ok()?.into(),
+                SlowLog => serde_json::to_vec(&self.slow_log.excerpt(self.handle.upgrade()?.status().id))
+                    .ok()?
+                    .into(),
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
                 Eviction => self.eviction.upgrade()?.respond(&question),

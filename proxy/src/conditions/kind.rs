@@ -40,10 +40,18 @@ pub(super) const SHARD_DOWN: Kind = Kind("shard-down", CRITICAL, "docs/sharding.
 pub(super) const SHARD_DEGRADED: Kind = Kind("shard-degraded", WARNING, "docs/sharding.md#health");
 pub(super) const SHARDS_DIFFER: Kind =
     Kind("shards-differ", WARNING, "docs/sharding.md#users-functions-and-settings");
+pub(super) const FENCED: Kind = Kind("fenced", WARNING, "docs/disaster-recovery.md#bring-the-old-site-back");
+pub(super) const STANDBY_LAG: Kind =
+    Kind("standby-lag", WARNING, "docs/disaster-recovery.md#watch-the-standby");
+pub(super) const ZONE_MAJORITY: Kind = Kind("zone-majority", WARNING, "docs/disaster-recovery.md#zones");
+pub(super) const OPTIONS_CONFLICT: Kind =
+    Kind("options-conflict", WARNING, "docs/operations.md#cluster-wide-settings");
+pub(super) const OPTIONS_DIFFER: Kind =
+    Kind("options-differ", INFO, "docs/operations.md#cluster-wide-settings");
 pub(super) const NOT_FINALIZED: Kind = Kind("not-finalized", INFO, "docs/upgrading.md#rolling-upgrade");
 
 /// The most severe come first.
-pub(super) const ALL: [Kind; 25] = [
+pub(super) const ALL: [Kind; 30] = [
     NO_CLUSTER,
     REMOVED,
     NO_QUORUM,
@@ -59,6 +67,8 @@ pub(super) const ALL: [Kind; 25] = [
     IMPORTING,
     NOT_REPLICATED,
     DETACHED,
+    FENCED,
+    OPTIONS_CONFLICT,
     SHARDS_DIFFER,
     MEMBER_DOWN,
     SHARD_DEGRADED,
@@ -68,7 +78,10 @@ pub(super) const ALL: [Kind; 25] = [
     BACKUP_FAILING,
     RESTORE_CHECK_FAILED,
     REPLICA_REFUSED,
+    STANDBY_LAG,
+    ZONE_MAJORITY,
     NOT_FINALIZED,
+    OPTIONS_DIFFER,
 ];
 
 impl Kind {

@@ -2,7 +2,9 @@
 
 mod kind;
 mod members;
+mod options;
 mod shards;
+mod sites;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,6 +22,7 @@ pub(crate) use self::members::unavailability;
 use crate::cluster::adoption::gate::Route;
 use crate::cluster::content::Content;
 use crate::cluster::respondent::{Topic, ask_reachable};
+use crate::config::comparison::Comparison;
 use crate::sharding::status::{ShardStatus, Status};
 use crate::shared::Shared;
 
@@ -75,6 +78,8 @@ impl Verdict {
         {
             conditions.extend(causes.iter().map(|cause| kind::REPLICA_REFUSED.on(id, cause)));
         }
+        conditions.extend(options::conditions(&Comparison::of(shared, &members).await));
+        conditions.extend(sites::conditions(&shared.handle.sites()).chain(sites::of_zones(&members)));
         let sharding = Status::with_reports(shared).await;
         conditions.extend(shards::conditions(&sharding));
         conditions.sort_by_key(|condition| kind::ALL.iter().position(|kind| kind.0 == condition.name));

@@ -1,5 +1,6 @@
-//! The options that change the results of commands. `CONFIG SET` writes them to the log, and they override each node's
-//! own configuration until they are set to `default`.
+//! Options whose values are in the log. They override each node's own configuration until they are set to `default`.
+//!
+//! `RAFT.CONFIG SET` stores any option without an [`obstacle`] there, and `CONFIG SET` those that decide results or safety.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use adapter::error::Outcome;
 use adapter::keyspace::SHARED_STATE;
 use adapter::{CommandBuffer, Reply, Stop};
-use conf::options::ConfigOption;
+use conf::options::{ConfigOption, by_name};
 use futures_util::future::{join, join_all};
 use raft::Handle;
 use tokio::sync::Mutex;
@@ -17,12 +18,18 @@ use crate::cluster::shared_state::PolledSet;
 use crate::config::reload::Reloader;
 use crate::resp::errors::RespError;
 
-const OPTIONS: [&str; 5] = [
+/// The options that decide results or safety.
+const OPTIONS: [&str; 10] = [
+    "cluster.leader_zone",
     "limits.eviction_policy",
+    "limits.max_args",
     "limits.max_bulk_bytes",
     "limits.max_data_bytes",
     "listen.keyspace_events",
     "listen.redis_mode",
+    "raft.consistency",
+    "raft.remove_dead_after",
+    "raft.remove_dead_min_voters",
 ];
 /// A sorted set of `option=value`.
 pub(crate) const KEY: &[u8] = b"settings";
@@ -31,9 +38,21 @@ pub(crate) const UNSET: &str = "default";
 /// How long a node may take to apply a change, and how often it polls for changes that it has missed.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether an option is set for the whole cluster.
+/// Whether `CONFIG SET` sets an option for the whole cluster.
 pub(crate) fn includes(option: &ConfigOption) -> bool {
     OPTIONS.contains(&&*option.name())
+}
+
+/// Why an option cannot be set for the whole cluster, if so.
+pub(crate) fn obstacle(option: &ConfigOption) -> Option<String> {
+    let reason = match &*option.name() {
+        _ if !option.live => &format!("it {}", option.fixed_because()),
+        _ if option.secret => "the log and backups must not hold a secret",
+        "cluster.join" | "cluster.size" => "a node needs it before it has data",
+        "redis.parameters" => "it has no effect",
+        _ => return None,
+    };
+    Some(format!("{reason}; change it in each node's configuration"))
 }
 
 /// Replicates cluster-wide settings and applies them to this node's configuration.
@@ -86,7 +105,7 @@ impl ClusterSettings {
         let mut stored = self.stored.lock().await;
         let Some(members) = stored.members(&self.handle).await else { return };
         let values = members.iter().filter_map(|member| std::str::from_utf8(member).ok()?.split_once('='));
-        let known = values.filter(|(name, _)| OPTIONS.contains(name));
+        let known = values.filter(|(name, _)| by_name(name).is_some_and(|option| obstacle(option).is_none()));
         self.reloader.override_with(known.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
     }
 

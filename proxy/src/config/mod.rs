@@ -4,8 +4,10 @@
 //! |---|---|
 //! | [`sources`] | reads the file, the environment and the flags |
 //! | [`reload`] | changes the configuration at run time |
-//! | [`cluster_settings`] | the options that `CONFIG SET` changes on all nodes |
+//! | [`cluster_settings`] | the options that are set for all nodes |
+//! | [`comparison`] | the options of all nodes, side by side |
 
 pub(crate) mod cluster_settings;
+pub(crate) mod comparison;
 pub mod reload;
 pub(crate) mod sources;

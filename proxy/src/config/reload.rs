@@ -160,6 +160,11 @@ impl Reloader {
         }
     }
 
+    /// The names of the options that have a cluster-wide setting.
+    pub(crate) fn overridden_options(&self) -> Vec<String> {
+        self.overrides.load().iter().map(|(name, _)| name.clone()).collect()
+    }
+
     fn overridden(&self, loaded: &Loaded) -> Loaded {
         let mut loaded = loaded.clone();
         for (name, value) in self.overrides.load().iter() {
@@ -271,12 +276,12 @@ impl Reloader {
         for finding in findings(&next).iter().filter(|finding| !known.contains(finding)) {
             tracing::warn!("{finding}");
         }
-        let log = &next.config.log;
+        let mut config = self.overridden(&next).config;
+        let log = &config.log;
         if let Err(wanted) = log_level::set(&log.level) {
             tracing::error!(%wanted, "log.level was not changed");
         }
         telemetry::apply(log);
-        let mut config = self.overridden(&next).config;
         if let Some(descriptors) = &self.descriptors {
             descriptors.lower(&mut config);
             caches::keep_sizes(&mut config, &self.live.load());

@@ -88,7 +88,9 @@ fn check_caller(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
     if !spec.flags.has(Flags::NO_AUTH) && caller.must_authenticate() {
         return Err(NO_AUTH);
     }
-    if let Some(stop) = caller.not_allowed(found, args) {
+    if caller.is_guest() {
+        local_commands::sentinel::offers_to_guests(found).then_some(()).ok_or(NO_AUTH)?;
+    } else if let Some(stop) = caller.not_allowed(found, args) {
         return Err(stop);
     }
     check_room(caller, found, args)?;

@@ -97,12 +97,17 @@ impl Caller {
             && self.session.needs_login(&self.shared.config.load(), &self.shared.users)
     }
 
+    /// See [`Session::is_guest`].
+    pub(super) fn is_guest(&self) -> bool {
+        self.session.is_sentinel && self.session.is_guest(&self.shared.config.load(), &self.shared.users)
+    }
+
     /// The limits of the next requests, and how many are parsed at once. Before `AUTH` that is one, because `AUTH`
     /// changes the limits of the requests after it.
     pub(super) fn limits(&self) -> (RequestLimits, usize) {
         let config = self.shared.config.load();
         let limits = &config.limits;
-        let authenticated = !self.must_authenticate();
+        let authenticated = !self.must_authenticate() && !self.is_guest();
         let requests = RequestLimits {
             bulk_bytes: limits.max_bulk_bytes,
             args: limits.max_args,

@@ -65,7 +65,7 @@ impl Caller {
         };
         let who = who.ok_or(Closed::NoUser)?;
         self.session.users_seen = changes;
-        if let Some(subscribed) = &self.session.subscribed {
+        if let Some(subscribed) = self.session.subscribed.as_ref().filter(|_| !self.is_guest()) {
             let may_hear = |user: &Arc<User>| {
                 subscribed.names().all(|(kind, name)| user.may_hear(name, kind == Kind::Pattern))
             };

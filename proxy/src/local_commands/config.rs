@@ -92,6 +92,14 @@ fn parse(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<Vec<(String, Setting
 async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     let shared = context.shared;
     let mut settings = parse(context, pairs)?;
+    for (name, setting) in &settings {
+        if let Setting::Option(option, _) = setting
+            && !cluster_settings::includes(option)
+            && shared.reloader.overridden_options().contains(&option.name())
+        {
+            return Err(failed(name, "it is set for the whole cluster; use `raft-proxy ctl config set`"));
+        }
+    }
     let mut of_cluster: Vec<_> = settings.iter().filter_map(|(_, setting)| cluster_wide(setting)).collect();
     if !of_cluster.is_empty() && is_replicated(shared).await? {
         settings.retain(|(_, setting)| cluster_wide(setting).is_none_or(|(_, value)| value != UNSET));
@@ -130,7 +138,7 @@ fn password_of(setting: &Setting) -> Option<&str> {
 }
 
 /// Whether this node is a member of a cluster.
-async fn is_replicated(shared: &Shared) -> Outcome<bool> {
+pub(super) async fn is_replicated(shared: &Shared) -> Outcome<bool> {
     if !shared.is_clustered() {
         return Ok(false);
     }
@@ -176,6 +184,6 @@ fn failed(name: &str, reason: &str) -> Stop {
 }
 
 /// Replaces line breaks, which an error reply cannot contain.
-fn plain(text: &str) -> String {
+pub(super) fn plain(text: &str) -> String {
     text.replace(['\r', '\n'], " ")
 }

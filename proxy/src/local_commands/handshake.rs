@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use adapter::acl::DEFAULT;
+use adapter::acl::User;
 use adapter::command::arg;
 use adapter::command::text::SYNTAX;
 use adapter::error::Outcome;
@@ -34,7 +35,9 @@ pub(super) async fn auth(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<R
     match args {
         [_, password] => {
             let default = context.shared.users.now().await?.find(&context.shared.config.load(), DEFAULT);
-            if default.is_some_and(|default| default.has_no_password) {
+            if default.is_some_and(|default| default.has_no_password)
+                && !is_sentinel_password(context, password)
+            {
                 return Err(NO_PASSWORD);
             }
             log_in(context, args, DEFAULT, password).await
@@ -49,6 +52,10 @@ async fn log_in(context: &mut Context<'_>, args: &[&[u8]], name: &[u8], password
     let users = &context.shared.users;
     let (seen, has_caught_up) = (users.changes(), users.has_caught_up());
     let Some(who) = users.log_in(&context.shared.config.load_full(), name, password).await? else {
+        if name == DEFAULT && is_sentinel_password(context, password) {
+            context.session.knows_sentinel_password = true;
+            return Ok(());
+        }
         let place = if context.session.transaction.is_some() { Place::Transaction } else { Place::TopLevel };
         users.denials.note(Reason::Login, place, args[0], name, Some(context.client));
         return Err(WRONG_PASSWORD);
@@ -63,6 +70,11 @@ async fn log_in(context: &mut Context<'_>, args: &[&[u8]], name: &[u8], password
     context.client.shown().user.clone_from(&who);
     context.session.user = who;
     Ok(())
+}
+
+fn is_sentinel_password(context: &Context<'_>, given: &[u8]) -> bool {
+    let password = &context.shared.config.load().listen.sentinel_password;
+    context.session.is_sentinel && !password.is_empty() && User::of_everybody(password).is(given)
 }
 
 /// `HELLO [protover [AUTH username password] [SETNAME clientname]]`

@@ -8,6 +8,7 @@ mod client;
 mod client_kill;
 mod client_type;
 mod cluster;
+mod cluster_config;
 mod command;
 mod command_entry;
 mod config;
@@ -28,6 +29,7 @@ mod pause;
 mod pubsub;
 mod redis_cluster;
 pub(crate) mod sentinel;
+pub(crate) mod site;
 mod snapshot;
 mod tracking;
 
@@ -104,6 +106,8 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("raft.cluster", true) => cluster::run(context, found.spec.name, args).await,
         ("raft.node", true) => nodes::run(context, found.spec.name, args).await,
         ("raft.shard", true) => sharding::command::run(context, found.spec.name, args).await,
+        ("raft.site", true) => site::run(context.shared, found.spec.name, args).await,
+        ("raft.config", true) => cluster_config::run(context.shared, found.spec.name, args).await,
         ("raft.transfer_leader", _) => nodes::transfer(context, args).await,
         ("raft.status", _) => cluster::status(context, &args[1..]).await,
         ("raft.backend", _) => Ok(cluster::backend(context)),
@@ -126,6 +130,7 @@ const NON_MUTATING_ADMIN: &[(&str, &str)] = &[
     ("", "bgsave"),
     ("", "monitor"),
     ("", "psync"),
+    ("", "raft.slowlog"),
     ("", "replconf"),
     ("", "save"),
     ("", "sync"),
@@ -152,6 +157,7 @@ const NON_MUTATING_ADMIN: &[(&str, &str)] = &[
     ("latency", "latest"),
     ("latency", "reset"),
     ("module", "list"),
+    ("raft.config", "get"),
     ("raft.shard", "check"),
     ("raft.shard", "sizes"),
     ("raft.snapshot", "begin"),
@@ -191,10 +197,13 @@ const ADMINISTRATION: &[&str] = &[
     "quit",
     "raft.backend",
     "raft.cluster",
+    "raft.config",
     "raft.digest",
     "raft.help",
     "raft.node",
     "raft.shard",
+    "raft.site",
+    "raft.slowlog",
     "raft.snapshot",
     "raft.status",
     "raft.transfer_leader",
@@ -239,6 +248,12 @@ fn ping(session: &Session, args: &[&[u8]]) -> Outcome<Reply> {
         [_, text] => Ok(Reply::bulk(text)),
         _ => Err(adapter::command::text::wrong_arity("ping")),
     }
+}
+
+/// A value as a bulk string of JSON.
+pub(crate) fn json(value: &impl serde::Serialize) -> Outcome<Reply> {
+    let json = serde_json::to_vec(value).map_err(|error| Stop::say(format!("ERR {error}")))?;
+    Ok(Reply::Bulk(json.into()))
 }
 
 fn time() -> Reply {

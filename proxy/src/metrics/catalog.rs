@@ -138,6 +138,7 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_network_peer_protocol_version", Gauge, "The peer protocol version negotiated with a member.").by(&["to"]).sparse(),
     cluster("raft_proxy_network_refused_connections_total", Counter, "Connections to the Raft port that were closed because they did not authenticate as part of this cluster, by reason.").by(&["reason"]).sparse(),
     cluster("raft_proxy_network_link_up", Gauge, "1 if the first member reaches the second, as far as this node knows.").by(&["from", "to"]),
+    cluster("raft_proxy_site_lag_seconds", Gauge, "How far the most advanced node of a standby site is behind; 0 for the active site.").by(&["site"]),
     // The storage
     every("raft_proxy_storage_up", Gauge, "1 if the storage can read and write."),
     every("raft_proxy_storage_bytes", Gauge, "The size of the data on disk, as estimated by the storage."),

@@ -85,12 +85,10 @@ impl PeerLinks {
 
     /// Queues a call for every other member. Returns response channels for the responsive ones.
     pub(super) fn ask(&self, call: &Call, after: u64) -> Vec<oneshot::Receiver<Answer>> {
-        self.ask_each(
-            &self.links,
-            self.handle.others().into_iter().map(|id| (None, id)).collect(),
-            call,
-            after,
-        )
+        // A publisher does not wait for a standby site, so its subscribers are not counted.
+        let distant = if matches!(call, Call::Publish { .. }) { self.handle.distant() } else { Vec::new() };
+        let peers = self.handle.others().into_iter().map(|id| ((None, id), !distant.contains(&id)));
+        self.ask_each(&self.links, peers.collect(), call, after)
     }
 
     /// Queues a message for every member of the other shards. Returns response channels for the responsive ones.
@@ -100,8 +98,9 @@ impl PeerLinks {
         };
         // A restored copy must not reach the subscribers of the original.
         let shards = record.others().filter(|_| self.handle.has_claimed(&record));
-        let peers =
-            shards.flat_map(|(id, shard)| shard.members.iter().map(move |member| (Some(id), member.id)));
+        let peers = shards.flat_map(|(id, shard)| {
+            shard.members.iter().map(move |member| ((Some(id), member.id), !member.is_standby))
+        });
         let call = Call::Publish { channel: channel.clone(), message: message.clone(), sharded: false };
         self.ask_each(&self.to_shards, peers.collect(), &call, 0)
     }
@@ -113,18 +112,22 @@ impl PeerLinks {
         }
     }
 
+    /// Each peer comes with whether the caller waits for it.
     fn ask_each(
         &self,
         links: &Links,
-        peers: Vec<Peer>,
+        peers: Vec<(Peer, bool)>,
         call: &Call,
         after: u64,
     ) -> Vec<oneshot::Receiver<Answer>> {
         let mut links = links.lock().unwrap_or_else(PoisonError::into_inner);
         if links.len() > peers.len() {
-            links.retain(|peer, _| peers.contains(peer));
+            links.retain(|peer, _| peers.iter().any(|(known, _)| known == peer));
         }
-        let ask = |peer| links.entry(peer).or_insert_with(|| self.link(peer)).queue.add(call.clone(), after);
+        let ask = |(peer, is_awaited): (Peer, bool)| {
+            let link = links.entry(peer).or_insert_with(|| self.link(peer));
+            link.queue.add(call.clone(), after).filter(|_| is_awaited)
+        };
         peers.into_iter().filter_map(ask).collect()
     }
 

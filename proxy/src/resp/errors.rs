@@ -4,7 +4,7 @@
 //!
 //! | Code | Meaning for the client |
 //! |---|---|
-//! | `CLUSTERDOWN` | rejected: no leader is reachable, or the node is shutting down |
+//! | `CLUSTERDOWN` | rejected: no leader is reachable, or the node is shutting down or fenced |
 //! | `NOCLUSTER` | rejected: the node belongs to no cluster yet |
 //! | `LOADING` | rejected: the node has not applied a cluster version at which it serves |
 //! | `BUSY` | rejected: a limit is reached |
@@ -22,6 +22,7 @@ use raft::{ProposeError, ReadError};
 
 const NO_LEADER: &str = "CLUSTERDOWN No raft leader";
 const SHUTTING_DOWN: &str = "CLUSTERDOWN this node is shutting down";
+const FENCED: &str = "CLUSTERDOWN another site has taken over from this node";
 const NO_CLUSTER: &str = "NOCLUSTER No Raft Cluster";
 const JOINING: &str = "NOCLUSTER No Raft Cluster (joining now)";
 const LOADING: &str = "LOADING this node is replaying its log";
@@ -47,9 +48,8 @@ impl<'a> Unserved<'a> {
         let rejected = || text.split_once(' ').map(|(_, reason)| Self::Rejected(reason));
         match &**text {
             NOT_COMMITTED => Some(Self::Unknown),
-            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | LOADING | BUSY | NO_QUORUM | APPLYING => {
-                rejected()
-            }
+            NO_LEADER | SHUTTING_DOWN | FENCED | NO_CLUSTER | JOINING | LOADING | BUSY | NO_QUORUM
+            | APPLYING => rejected(),
             text if text.starts_with(NOT_APPLIED) => rejected(),
             _ => None,
         }
@@ -87,6 +87,7 @@ impl RespError for ProposeError {
             Self::Unknown => NOT_COMMITTED,
             Self::Joining => JOINING,
             Self::Loading => LOADING,
+            Self::Fenced => FENCED,
         })
     }
 }
@@ -104,6 +105,7 @@ impl RespError for ReadError {
             }
             Self::Joining => JOINING.into(),
             Self::Loading => LOADING.into(),
+            Self::Fenced => FENCED.into(),
         }
     }
 }

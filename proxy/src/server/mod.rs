@@ -86,6 +86,8 @@ impl Server {
         shutdown: impl Future<Output = ()>,
         drain: Duration,
     ) -> bool {
+        // A connection keeps the default consistency that it begins with.
+        self.shared.settings.refresh().await;
         let _tasks = (self.spawn_tasks(), self.shared.blocked.start());
         // Clients are served, and told of the new leader, while leadership is transferred.
         let leaving = async {

@@ -47,6 +47,8 @@ pub(crate) struct Session {
     pub(crate) cluster_aware: bool,
     /// Whether the client connected to `listen.sentinel`.
     pub(crate) is_sentinel: bool,
+    /// Whether it has given `listen.sentinel_password`.
+    pub(crate) knows_sentinel_password: bool,
     /// Whether the client is the console, which cannot follow redirects.
     pub(crate) is_in_process: bool,
     /// The connection is closed once the reply is written.
@@ -109,6 +111,7 @@ impl Session {
             key_counts: None,
             cluster_aware: false,
             is_sentinel: false,
+            knows_sentinel_password: false,
             is_in_process: false,
             closing: false,
             snapshots: Vec::new(),
@@ -148,7 +151,7 @@ impl Session {
 
     /// The client's user name; empty until it has authenticated.
     pub(crate) fn user_name(&self, config: &ClusterConfig, users: &Users) -> String {
-        if self.needs_login(config, users) {
+        if self.is_anonymous(config, users) {
             return String::new();
         }
         let name = self.user.as_ref().map_or(DEFAULT, |user| &user.name);
@@ -157,6 +160,17 @@ impl Session {
 
     /// Whether the connection must authenticate before anything else.
     pub(crate) fn needs_login(&self, config: &ClusterConfig, users: &Users) -> bool {
+        self.is_anonymous(config, users) && !self.is_guest(config, users)
+    }
+
+    /// Whether the client is no user, but may ask `listen.sentinel` for the nodes' addresses.
+    pub(crate) fn is_guest(&self, config: &ClusterConfig, users: &Users) -> bool {
+        self.is_sentinel
+            && (self.knows_sentinel_password || !config.listen.sentinel_auth)
+            && self.is_anonymous(config, users)
+    }
+
+    fn is_anonymous(&self, config: &ClusterConfig, users: &Users) -> bool {
         !self.authenticated && !users.is_open(config)
     }
 

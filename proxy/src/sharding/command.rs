@@ -22,7 +22,7 @@ use raft::shard::{Claim, ShardChange};
 
 use super::moves::{self, catch_up, change};
 use super::status::{self, Status};
-use crate::local_commands::{Context, help, nodes};
+use crate::local_commands::{Context, help, json, nodes};
 
 const NO_CLUSTER_MODE: Stop = Stop::text(
     "ERR a shard must be a cluster that clients can see: check cluster.enabled and listen.redis_mode",
@@ -100,9 +100,4 @@ fn check(context: &mut Context<'_>, word: &[u8]) -> Outcome<Reply> {
     } else {
         Err(text::SYNTAX)
     }
-}
-
-fn json(value: &impl serde::Serialize) -> Outcome<Reply> {
-    let json = serde_json::to_vec(value).map_err(|error| Stop::say(format!("ERR {error}")))?;
-    Ok(Reply::Bulk(json.into()))
 }

@@ -87,7 +87,7 @@ pub(crate) struct Shared {
     /// `LATENCY`.
     pub(crate) latency: Arc<Latency>,
     /// `SLOWLOG`.
-    pub(crate) slow_log: SlowLog,
+    pub(crate) slow_log: Arc<SlowLog>,
     /// `MONITOR`.
     pub(crate) monitors: Arc<Monitors>,
 
@@ -140,7 +140,7 @@ impl Shared {
             slices: SliceQueue::new(config.load().node.worker_threads()),
             stats: Arc::new(Stats::new(&registry)),
             latency: Arc::clone(&registry.latency),
-            slow_log: SlowLog::default(),
+            slow_log: Arc::default(),
             monitors: Arc::default(),
             shard_checks: Arc::default(),
             record_watch: RecordWatch::new(&handle),

@@ -39,6 +39,7 @@ pub(super) fn respond_to_proxies(shared: &Shared) {
         subscriptions: Arc::clone(&shared.pubsub.here),
         replicas: Arc::clone(&shared.replicas),
         heard: Arc::default(),
+        slow_log: Arc::clone(&shared.slow_log),
         pause: Arc::clone(&shared.pause),
         in_log: Arc::downgrade(&shared.pubsub.in_log),
         settings: Arc::downgrade(&shared.settings),

@@ -1,37 +1,107 @@
 //! `SLOWLOG`: recent slow commands.
 //!
 //! Pipelined commands that run as a group share one entry, which shows the first command and the number of others.
+//! A last argument names the [cause](delays) that a command has mostly waited for.
 
+use raft::Handle;
+use raft::status::MemberStatus;
+use raft::types::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use adapter::clock::unix_time;
+use adapter::delays::{self, Cause};
 use bytes::Bytes;
 use conf::ClusterConfig;
 
 use crate::clients::Client;
+use crate::cluster::respondent::{Topic, ask_reachable};
 use crate::telemetry::redacted::redacted;
+use crate::telemetry::text::printable;
 
 /// The maximum number of arguments in an entry.
 const MAX_ARGS: usize = 32;
 /// Longer arguments are truncated.
 const MAX_ARG_BYTES: usize = 128;
 
+/// The entries that a member contributes to a merged log.
+const MAX_MERGED: usize = 128;
+
+/// Every write waits for a sync, so only one that takes this long is named as a cause.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
+
 /// A slow command.
 #[derive(Debug)]
 pub(crate) struct Entry {
     /// Never used twice.
     pub(crate) id: u64,
-    /// The timestamp, in Unix seconds.
-    pub(crate) at: u64,
+    /// When it ended, in Unix time.
+    pub(crate) at: Duration,
+    ended: Instant,
     pub(crate) took: Duration,
     /// The arguments, redacted and truncated.
-    pub(crate) args: Vec<Bytes>,
+    args: Vec<Bytes>,
+    delay: OnceLock<Bytes>,
     /// The client's address.
     pub(crate) address: String,
     /// The client's name.
     pub(crate) name: Bytes,
+}
+
+impl Entry {
+    /// The arguments, and what has delayed the command.
+    pub(crate) fn args(&self) -> impl Iterator<Item = &Bytes> {
+        self.args.iter().chain(self.delay())
+    }
+
+    /// A follower may have the leader's reply before it has applied the cause, so that is looked for on demand.
+    fn delay(&self) -> Option<&Bytes> {
+        if self.delay.get().is_some() || self.took < delays::MIN_DELAY {
+            return self.delay.get();
+        }
+        let (waited, cause) = delays::longest_between(self.ended.checked_sub(self.took)?, self.ended)?;
+        let cause = match cause {
+            _ if waited < self.took / 2 => return None,
+            Cause::Command(other) if self.begins_with(&other) => return None,
+            Cause::Command(other) => other.join(&b' '),
+            Cause::Election => b"an election".to_vec(),
+            Cause::Disk if waited < SLOW_SYNC => return None,
+            Cause::Disk => b"the disk".to_vec(),
+        };
+        let opening = format!("... (waited {} ms for ", waited.as_millis());
+        Some(self.delay.get_or_init(|| [opening.as_bytes(), &cause, b")"].concat().into()))
+    }
+
+    fn begins_with(&self, args: &[Vec<u8>]) -> bool {
+        let same = |(own, other): (&Bytes, &Vec<u8>)| {
+            own.get(..other.len()).is_some_and(|own| own.eq_ignore_ascii_case(other))
+        };
+        self.args.iter().zip(args).all(same)
+    }
+}
+
+/// The newest entries of one or more members, as text.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Excerpt {
+    /// The newest one first.
+    pub(crate) entries: Vec<Shown>,
+    /// The length of the logs.
+    pub(crate) total: usize,
+    /// The members that have not answered.
+    pub(crate) silent: Vec<NodeId>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Shown {
+    pub(crate) node: NodeId,
+    id: u64,
+    pub(crate) time_ms: u64,
+    pub(crate) duration_us: u64,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) address: String,
+    pub(crate) client: String,
 }
 
 #[derive(Debug, Default)]
@@ -58,17 +128,51 @@ impl SlowLog {
     /// Logs a command that ran with `more` others, and trims the log to `most` entries.
     pub(crate) fn add(&self, client: &Client, args: &[&[u8]], more: usize, took: Duration, most: usize) {
         let (address, name) = (client.address.to_string(), client.shown().name.clone());
-        let (args, at) = (shortened(args, more), unix_time().as_secs());
+        let (args, at) = (shortened(args, more), unix_time());
         let mut entries = self.entries();
         let id = entries.next;
         entries.next += 1;
-        entries.all.push_front(Arc::new(Entry { id, at, took, args, address, name }));
+        // The list of delays is short, so the previous entry looks for its cause now.
+        if let Some(previous) = entries.all.front() {
+            previous.delay();
+        }
+        let (ended, delay) = (Instant::now(), OnceLock::new());
+        entries.all.push_front(Arc::new(Entry { id, at, ended, took, args, delay, address, name }));
         entries.all.truncate(most);
     }
 
     /// The newest entries, the newest first.
     pub(crate) fn newest(&self, most: usize) -> Vec<Arc<Entry>> {
         self.entries().all.iter().take(most).cloned().collect()
+    }
+
+    /// This node's part of a merged log.
+    pub(crate) fn excerpt(&self, node: NodeId) -> Excerpt {
+        let shown = |entry: &Arc<Entry>| Shown {
+            node,
+            id: entry.id,
+            time_ms: entry.at.as_millis() as u64,
+            duration_us: entry.took.as_micros() as u64,
+            arguments: entry.args().map(|argument| printable(argument)).collect(),
+            address: entry.address.clone(),
+            client: printable(&entry.name),
+        };
+        Excerpt {
+            entries: self.newest(MAX_MERGED).iter().map(shown).collect(),
+            total: self.len(),
+            silent: Vec::new(),
+        }
+    }
+
+    /// The newest entries of all members.
+    pub(crate) async fn merged(&self, handle: &Handle, members: &[MemberStatus], most: usize) -> Excerpt {
+        let parts = ask_reachable(handle, members, Topic::SlowLog, self.excerpt(handle.status().id)).await;
+        let silent = members.iter().map(|member| member.id).filter(|id| !parts.contains_key(id)).collect();
+        let total = parts.values().map(|part| part.total).sum();
+        let mut entries = Vec::from_iter(parts.into_values().flat_map(|part| part.entries));
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.time_ms));
+        entries.truncate(most);
+        Excerpt { entries, total, silent }
     }
 
     pub(crate) fn len(&self) -> usize {

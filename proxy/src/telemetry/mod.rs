@@ -8,6 +8,7 @@
 //! | [`repeated`] | suppression of repeated openraft messages |
 //! | [`rotation`] | size-based file rotation |
 //! | [`redacted`] | redaction of secrets in logged or displayed commands |
+//! | [`text`] | bytes as text |
 //! | [`utc`] | time formatting |
 //!
 //! A process has one log, so its state is global.
@@ -18,6 +19,7 @@ mod log_writer;
 pub(crate) mod redacted;
 mod repeated;
 pub(crate) mod rotation;
+pub(crate) mod text;
 pub(crate) mod utc;
 
 use std::io::IsTerminal;

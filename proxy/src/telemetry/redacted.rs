@@ -49,7 +49,9 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
         let options = (1..args.len()).filter(|index| arg::is(args[*index], "auth"));
         return hide(args, options.flat_map(|auth| auth + 1..auth + 3));
     }
-    if arg::is(name, "config") && args.get(1).is_some_and(|sub| arg::is(sub, "set")) {
+    if (arg::is(name, "config") || arg::is(name, "raft.config"))
+        && args.get(1).is_some_and(|sub| arg::is(sub, "set"))
+    {
         let names = args.iter().enumerate().skip(2).step_by(2);
         let values = names.filter(|(_, name)| is_secret(name)).map(|(index, _)| index + 1);
         return hide(args, values);

@@ -5,7 +5,7 @@ use icu_properties::props::{
 };
 
 /// Escapes backslashes, invalid UTF-8, and control and invisible characters, as `redis-cli` reads them in double quotes.
-pub(super) fn printable(bytes: &[u8]) -> String {
+pub(crate) fn printable(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {

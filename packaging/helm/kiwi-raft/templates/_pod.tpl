@@ -25,6 +25,14 @@
       {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}
+      {{- if and .Values.zoneAware (not .Values.topologySpreadConstraints) }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{- include "kiwi-raft.selectorLabels" . | nindent 14 }}
+      {{- end }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
@@ -68,6 +76,11 @@
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: RAFT_PROXY_ADVERTISE_RAFT
               value: $(POD_NAME).{{ include "kiwi-raft.peerDomain" . }}:16400
+            {{- if .Values.zoneAware }}
+            # Kubernetes copies this label from the pod's machine.
+            - name: RAFT_PROXY_NODE_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- end }}
             {{- $secret := include "kiwi-raft.authSecret" . | quote }}
             - name: RAFT_PROXY_LISTEN_PASSWORD
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: password } }

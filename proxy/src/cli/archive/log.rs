@@ -5,6 +5,8 @@ use adapter::keyspace::MAX_DATABASES;
 use clap::ArgMatches;
 use raft::backup::Void;
 use raft::replay::EntryCommands;
+use raft::site::lost::LostWrites;
+use raft::types::Entry;
 
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
@@ -13,33 +15,60 @@ use crate::cli::Failure;
 use crate::telemetry::redacted;
 use crate::telemetry::utc;
 
+/// Prints the commands of consecutive entries that the flags select.
+struct Printer<'a> {
+    since: u64,
+    wanted: &'a [u8],
+    voids: &'a [Void],
+    commands: EntryCommands,
+}
+
+impl<'a> Printer<'a> {
+    fn new(args: &'a ArgMatches, voids: &'a [Void]) -> Self {
+        let since = args.get_one::<u64>("since").copied().unwrap_or(0);
+        let wanted = args.get_one::<String>("grep").map_or(&[][..], |text| text.as_bytes());
+        Self { since, wanted, voids, commands: EntryCommands::default() }
+    }
+
+    fn show(&mut self, entry: Entry, offset_ms: i64) -> Result<(), Failure> {
+        let (index, time_ms) = (entry.log_id.index, unix_ms(&entry, offset_ms));
+        let batch = self.commands.of(entry).map_err(Failure::because(format_args!("entry {index}")))?;
+        let batch = batch.filter(|_| time_ms >= self.since);
+        batch.map_or(Ok(()), |batch| print(&batch, index, time_ms, self.wanted, self.voids))
+    }
+}
+
 pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Result<(), Failure> {
-    let since = args.get_one::<u64>("since").copied().unwrap_or(0);
-    let wanted = args.get_one::<String>("grep").map_or(&[][..], |text| text.as_bytes());
+    let mut printer = Printer::new(args, &catalog.voids);
     // Start one file earlier: it may hold the first chunks of a large write, or be followed by a gap.
-    let earlier = catalog.log.iter().take_while(|file| file.time_ms < since).last();
+    let earlier = catalog.log.iter().take_while(|file| file.time_ms < printer.since).last();
     let Some(first) = earlier.or(catalog.log.first()) else { return Ok(()) };
-    let (mut log, mut commands) =
-        (LogReader::after(archive, catalog, first.first - 1), EntryCommands::default());
+    let mut log = LogReader::after(archive, catalog, first.first - 1);
     loop {
         match log.read()? {
             Next::End => return Ok(()),
             Next::Gap { first, last } => {
                 eprintln!("Warning: the archive has a gap: log entries {first} to {last} are missing.");
-                commands = EntryCommands::default();
+                printer.commands = EntryCommands::default();
             }
             Next::Entries(segment) => {
-                for entry in segment.entries {
-                    let (index, time_ms) = (entry.log_id.index, unix_ms(&entry, segment.offset_ms));
-                    let batch =
-                        commands.of(entry).map_err(Failure::because(format_args!("entry {index}")))?;
-                    if let Some(batch) = batch.filter(|_| time_ms >= since) {
-                        print(&batch, index, time_ms, wanted, &catalog.voids)?;
-                    }
-                }
+                segment.entries.into_iter().try_for_each(|entry| printer.show(entry, segment.offset_ms))?;
             }
         }
     }
+}
+
+/// Shows the writes that a takeover has lost.
+pub(super) fn of_file(path: &str, args: &ArgMatches) -> Result<(), Failure> {
+    let mut lost = LostWrites::open(path.as_ref()).map_err(Failure::because(path))?;
+    if lost.purged > 0 {
+        eprintln!("Warning: the first {} lost log entries had been purged, and are missing.", lost.purged);
+    }
+    let mut printer = Printer::new(args, &[]);
+    while let Some(entry) = lost.read().map_err(Failure::because(path))? {
+        printer.show(entry, lost.offset_ms)?;
+    }
+    Ok(())
 }
 
 fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8], voids: &[Void]) -> Result<(), Failure> {

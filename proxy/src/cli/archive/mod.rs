@@ -21,7 +21,8 @@ pub(super) fn command() -> Command {
         Command::new("list").about("Show the timelines, their backups, and what can be restored").arg(json());
     let log = Command::new("log")
         .about("Show the archived commands with their positions and times")
-        .arg(timeline())
+        .arg(operand("file", "FILE", "A file of lost writes, to show instead of the archive").required(false))
+        .arg(timeline().conflicts_with("file"))
         .arg(option("grep", "TEXT", "Only commands that contain TEXT, in any case"))
         .arg(time("since", "Only commands from this time on, such as 2026-01-31T12:00:00Z"));
     let export = Command::new("export")
@@ -52,6 +53,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let (name, args) =
         args.subcommand().ok_or_else(|| Failure::Usage("see raft-proxy archive --help".to_owned()))?;
     super::private::keep();
+    if let Some(file) = args.try_get_one::<String>("file").ok().flatten().filter(|_| name == "log") {
+        return log::of_file(file, args);
+    }
     let config = settings::load(args)?.config;
     let archive = Archive::open(&config.backup).map_err(|error| Failure::Usage(error.to_string()))?;
     match name {

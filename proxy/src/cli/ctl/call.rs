@@ -1,5 +1,7 @@
 //! Connection and output helpers for `ctl` subcommands.
 
+use serde::Serialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -22,6 +24,12 @@ pub(super) struct Call<'a> {
 }
 
 impl Call<'_> {
+    /// The name and the call of the subcommand. clap stores the flags with the innermost one.
+    pub(super) fn inner(&self) -> (&str, Call<'_>) {
+        let (name, args) = self.args.subcommand().unwrap_or(("", self.args));
+        (name, Call { args, address: self.address, login: self.login.clone(), patience: self.patience })
+    }
+
     /// A connection to the node.
     pub(super) fn client(&self) -> Result<Client, Failure> {
         Client::connect(self.address, &self.login, self.patience)
@@ -79,8 +87,21 @@ impl Call<'_> {
     }
 }
 
+/// A table whose rows begin with the id of their shard. That column is left out without sharding.
+pub(super) fn table_by_shard<const N: usize>(header: [&str; N], rows: Vec<(&str, [String; N])>) -> String {
+    let skipped = usize::from(rows.iter().all(|(shard, _)| shard.is_empty()));
+    let rows = std::iter::once(("shard", header.map(str::to_owned))).chain(rows);
+    let rows = rows.map(|(shard, cells)| std::iter::once(shard.to_owned()).chain(cells).skip(skipped));
+    Table::from_iter(rows).with(Style::sharp()).to_string()
+}
+
 pub(super) fn table(rows: impl IntoIterator<Item: Tabled>) -> String {
     Table::new(rows).with(Style::sharp()).to_string()
+}
+
+/// The JSON of a cluster's only value, or an object with that of each shard.
+pub(super) fn by_shard(values: &BTreeMap<String, impl Serialize>) -> Value {
+    values.get("").map_or_else(|| json!({ "shards": values }), |only| json!(only))
 }
 
 /// A reply as JSON.

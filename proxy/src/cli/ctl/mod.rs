@@ -5,11 +5,14 @@
 
 mod adopt;
 mod call;
+mod config;
 mod detach;
 mod digest;
 mod health;
 mod members;
 mod shard;
+mod site;
+mod slow_log;
 mod users;
 mod version;
 mod void;
@@ -47,6 +50,9 @@ pub(super) fn command() -> Command {
         )
         .subcommand(users::command())
         .subcommand(shard::command())
+        .subcommand(site::command())
+        .subcommand(config::command())
+        .subcommand(slow_log::command())
         .subcommand(Command::new("members").about("List the members of the cluster"))
         .subcommand(
             Command::new("health").about("Check that every node is healthy; exits with 2 if one is not"),
@@ -145,7 +151,10 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         "status" => status::run(args, call.patience),
         "members" => members::run(&call),
         "user" => users::run(&call, args),
-        "shard" => shard::run(&call, args),
+        "shard" => shard::run(&call),
+        "site" => site::run(&call),
+        "config" => config::run(&call),
+        "slowlog" => slow_log::run(&call),
         "health" => health::run(&call),
         "digest" => digest::run(&call),
         "snapshot" => snapshot(&call),

@@ -11,6 +11,18 @@ use crate::cli::failure::Failure;
 /// The default number of nodes.
 const NODES: u16 = 3;
 
+/// The name of each site, if there are two.
+pub(super) const SITES: [&str; 2] = ["a", "b"];
+
+/// What a demo consists of.
+pub(super) struct Shape {
+    /// The nodes of one shard in one site.
+    pub(super) nodes: u16,
+    pub(super) sites: u16,
+    pub(super) shards: u16,
+    pub(super) backend: String,
+}
+
 /// A locked demo directory. Dropping it releases the lock, and deletes the directory if it is temporary.
 pub(super) struct Directory {
     path: PathBuf,
@@ -50,27 +62,32 @@ impl Directory {
         &self.path
     }
 
-    /// Returns the nodes per shard, the shards and the backend: those of the existing cluster, or else the requested ones.
+    /// The shape of the existing cluster, or else the requested one.
     pub(super) fn shape(
         &self,
         nodes: Option<u16>,
+        sites: Option<u16>,
         shards: Option<u16>,
         backend: Option<&str>,
-    ) -> Result<(u16, u16, String), Failure> {
+    ) -> Result<Shape, Failure> {
         let earlier = self.earlier()?;
         let Some(first) = earlier.first() else {
             let backend = backend.unwrap_or_else(|| conf::Storage::default().kind.name());
-            return Ok((nodes.unwrap_or(NODES), shards.unwrap_or(1), backend.to_owned()));
+            let (nodes, sites, shards) = (nodes.unwrap_or(NODES), sites.unwrap_or(1), shards.unwrap_or(1));
+            return Ok(Shape { nodes, sites, shards, backend: backend.to_owned() });
         };
         let dir = self.path.display();
         let size = |len: usize| u16::try_from(len).unwrap_or(u16::MAX).max(1);
         let count = size(first.cluster.members.len().min(earlier.len()));
-        let groups = size(earlier.len()) / count;
-        if let Some(shards) = shards.filter(|shards| *shards != groups) {
-            return Err(Failure::Usage(format!(
-                "{dir} holds {groups} shards, which --shards {shards} does not change: leave it out, or give another \
-                 directory with --dir"
-            )));
+        let places = if first.node.site.is_empty() { 1 } else { 2 };
+        let groups = size(earlier.len()) / count / places;
+        for (name, wanted, found) in [("shards", shards, groups), ("sites", sites, places)] {
+            if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
+                return Err(Failure::Usage(format!(
+                    "{dir} holds {found} {name}, which --{name} {wanted} does not change: leave it out, or give \
+                     another directory with --dir"
+                )));
+            }
         }
         if let Some(nodes) = nodes.filter(|nodes| *nodes != count) {
             return Err(Failure::Usage(format!(
@@ -94,7 +111,7 @@ impl Directory {
                 )));
             }
         }
-        Ok((count, groups, kind.to_owned()))
+        Ok(Shape { nodes: count, sites: places, shards: groups, backend: kind.to_owned() })
     }
 
     /// The configurations that an earlier demo has written.

@@ -36,7 +36,6 @@ mod sources;
 mod walk;
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -47,6 +46,7 @@ use super::exposed;
 use super::failure::Failure;
 use super::flags::{file, login, option, switch};
 use super::target_shards::{self, TargetShard};
+use super::terminal::confirm;
 use crate::resp::client::Login;
 use last_check::LastCheck;
 use server::Server;
@@ -218,21 +218,6 @@ fn follow(
     }
     confirm(args, "Cut over? The source will refuse writes from then on.")?;
     cutover::run(parts, plan, &mut checks, max_pause)
-}
-
-/// Asks on the terminal, unless `--yes` was given.
-fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
-    if args.get_flag("yes") {
-        return Ok(());
-    }
-    print!("{question} [y/N] ");
-    let mut answer = String::new();
-    let read = std::io::stdout().flush().and_then(|()| std::io::stdin().read_line(&mut answer));
-    read.map_err(Failure::because("cannot read the answer"))?;
-    match &*answer.trim().to_ascii_lowercase() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::Failed("not confirmed; pass --yes to skip the prompt".to_owned())),
-    }
 }
 
 fn source_login(args: &ArgMatches) -> Result<Login, Failure> {

@@ -340,7 +340,12 @@ async fn commit(handle: &Handle, command: impl Fn() -> CommandBuffer) -> Result<
                     _ => Ok(committed.index),
                 };
             }
-            Err(error @ (ProposeError::ShuttingDown | ProposeError::NoCluster | ProposeError::Joining)) => {
+            Err(
+                error @ (ProposeError::ShuttingDown
+                | ProposeError::NoCluster
+                | ProposeError::Joining
+                | ProposeError::Fenced),
+            ) => {
                 return Err(AdoptionError::Propose(error));
             }
             Err(

@@ -23,7 +23,7 @@ const ASSETS: &[(&str, &str, &str)] = assets![
     STYLE => ["console.css", "vendor/uPlot.min.css"],
     SCRIPT => [
         "actions.mjs", "api.mjs", "charts.mjs", "dom.mjs", "format.mjs", "health.mjs", "main.mjs", "members.mjs",
-        "metrics.mjs", "pages.mjs", "series.mjs", "shards.mjs", "slow-log.mjs", "storage.mjs", "timeline.mjs", "widgets.mjs",
+        "metrics.mjs", "pages.mjs", "series.mjs", "shards.mjs", "sites.mjs", "slow-log.mjs", "storage.mjs", "timeline.mjs", "widgets.mjs",
         "clients.mjs", "commands.mjs", "configuration.mjs", "keys.mjs", "panel.mjs", "prompt.mjs", "ranking.mjs",
         "editing.mjs", "dialog.mjs", "text.mjs", "json.mjs", "values.mjs", "vendor/uPlot.iife.min.js",
     ],

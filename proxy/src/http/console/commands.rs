@@ -12,7 +12,6 @@ use tokio::io::AsyncReadExt;
 
 use super::effect::Effect;
 use super::repeats::Repeats;
-use super::text::printable;
 use crate::audit::{Event, Kind, Outcome};
 use crate::connection::in_process;
 use crate::http::answer::{Failure, HttpResponse};
@@ -24,6 +23,7 @@ use crate::resp::inline;
 use crate::resp::lookup::find;
 use crate::shared::Shared;
 use crate::telemetry::redacted;
+use crate::telemetry::text::printable;
 
 pub(in crate::http) const PATH: &str = "/ui/commands";
 /// The maximum size of the replies to one request, in RESP.

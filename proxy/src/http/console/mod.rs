@@ -7,7 +7,6 @@
 //! | [`disk`] | the space that the data directory takes |
 //! | [`effect`] | which commands are refused or need confirmation |
 //! | [`repeats`] | requests that a browser has resent |
-//! | [`text`] | bytes as text |
 //! | [`view`] | `/ui/state`: what one user may see and do |
 
 pub(super) mod assets;
@@ -15,5 +14,4 @@ pub(super) mod commands;
 mod disk;
 mod effect;
 pub(super) mod repeats;
-mod text;
 pub(super) mod view;

@@ -6,7 +6,6 @@ use adapter::clock::unix_ms;
 use serde_json::{Map, Value, json};
 
 use super::disk::DiskUsage;
-use super::text::printable;
 use crate::conditions::Verdict;
 use crate::http::answer::{Failure, HttpResponse};
 use crate::http::call::HttpRequest;
@@ -15,7 +14,8 @@ use crate::http::timeline::Timeline;
 use crate::http::{audited, origin};
 use crate::local_commands::{info, parameters};
 use crate::shared::Shared;
-use crate::stats::slow_log::Entry;
+use crate::stats::slow_log::Excerpt;
+use crate::telemetry::text::printable;
 
 /// The maximum number of slow log entries in a response.
 const SLOW_ENTRIES: usize = 128;
@@ -59,10 +59,7 @@ pub(in crate::http) async fn answer(
     let denied: Map<String, Value> = checks.into_iter().chain(actions).flatten().collect();
 
     let cluster = if info.is_ok() { Some(cluster(shared, timeline).await) } else { None };
-    let slow_log = (wants_slow_log && slow_log.is_ok()).then(|| {
-        let entries: Vec<Value> = shared.slow_log.newest(SLOW_ENTRIES).iter().map(|entry| slow(entry)).collect();
-        json!({ "threshold_us": config.log.slow_command_us, "total": shared.slow_log.len(), "entries": entries })
-    });
+    let slow_log = if wants_slow_log && slow_log.is_ok() { Some(slow_commands(shared).await) } else { None };
     let disk = match (call.switch("disk")? && info.is_ok()).then(|| config.node.data_dir.clone()) {
         Some(directory) => tokio::task::spawn_blocking(move || DiskUsage::of(&directory)).await.ok(),
         None => None,
@@ -101,6 +98,7 @@ async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
         "conditions": conditions,
         "contents": contents,
         "shards": shards,
+        "sites": shared.handle.sites(),
         "size": config.cluster.size,
         "rejoin": config.cluster.rejoin,
         "health": shared.handle.health_view(),
@@ -119,13 +117,9 @@ async fn section(shared: &Shared, name: &str) -> Map<String, Value> {
     fields.map(|(name, value)| (name.to_owned(), value.into())).collect()
 }
 
-fn slow(entry: &Entry) -> Value {
-    json!({
-        "id": entry.id,
-        "time_ms": entry.at * 1000,
-        "duration_us": u64::try_from(entry.took.as_micros()).unwrap_or(u64::MAX),
-        "arguments": entry.args.iter().map(|argument| printable(argument)).collect::<Vec<_>>(),
-        "address": entry.address,
-        "client": printable(&entry.name),
-    })
+async fn slow_commands(shared: &Shared) -> Value {
+    let Excerpt { entries, total, silent } =
+        shared.slow_log.merged(&shared.handle, &shared.members().await, SLOW_ENTRIES).await;
+    let threshold = shared.config.load().log.slow_command_us;
+    json!({ "threshold_us": threshold, "total": total, "entries": entries, "silent": silent })
 }

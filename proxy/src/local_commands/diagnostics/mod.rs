@@ -2,7 +2,7 @@
 //!
 //! | module | commands |
 //! |---|---|
-//! | [`slow_log`], [`latency`], [`memory`] | SLOWLOG, LATENCY, MEMORY |
+//! | [`slow_log`], [`latency`], [`memory`] | SLOWLOG, RAFT.SLOWLOG, LATENCY, MEMORY |
 //! | [`saving`] | SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE |
 //! | [`role`] | ROLE, FAILOVER, RAFT.TIMEOUT_NOW |
 //! | [`replicaof`] | REPLICAOF, RAFT.FOLLOW |
@@ -44,6 +44,7 @@ const NO_MODULES: Stop = Stop::text(
 pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outcome<Option<Reply>> {
     let answered = match (found.parent.map(|parent| parent.name), found.spec.name) {
         (Some("slowlog"), name) => slow_log::run(context, name, args),
+        (None, "raft.slowlog") => slow_log::of_cluster(context, args).await,
         (Some("latency"), name) => latency::run(context, name, args),
         (Some("memory"), name) => memory::run(context, name).await,
         (Some("module"), "list") => Ok(super::modules::list()),

@@ -105,11 +105,10 @@ impl Map {
             let (raft, resp) = (status.raft.clone(), status.resp.clone());
             let me = MemberStatus {
                 id: status.id,
-                voter: false,
                 raft,
                 resp,
-                connected_ms: 0,
                 node: Some(status.clone()),
+                ..MemberStatus::default()
             };
             nodes.push(entry(&me));
         }
@@ -134,7 +133,7 @@ impl Map {
 
     /// Another shard, as it has last described itself.
     fn of_other(shard: &Shard, slots: Slots) -> Self {
-        let node = |Member { id, resp, raft }: &Member| ClusterNode {
+        let node = |Member { id, resp, raft, .. }: &Member| ClusterNode {
             id: *id,
             name: name(&shard.cluster_id, &id.to_string()),
             place: HostPort::read(resp),
@@ -239,8 +238,7 @@ mod tests {
             voter: true,
             raft: "0.0.0.0:16400".to_owned(),
             resp: "0.0.0.0:6400".to_owned(),
-            connected_ms: 0,
-            node: None,
+            ..MemberStatus::default()
         };
         let local = SocketAddr::from(([10, 0, 0, 9], 6400));
         assert_eq!(entry("c", &member, 1, local).place, HostPort { host: "10.0.0.9".to_owned(), port: 6400 });

@@ -50,6 +50,15 @@ pub(crate) fn offers(found: &Found) -> bool {
     OFFERED.contains(&found.parent.unwrap_or(found.spec).name)
 }
 
+/// Whether one of these commands is needed to find the leader.
+pub(crate) fn offers_to_guests(found: &Found) -> bool {
+    match (found.parent.unwrap_or(found.spec).name, found.spec.name) {
+        ("client", name) => ["getname", "id", "setinfo", "setname"].contains(&name),
+        ("acl" | "info", _) | ("sentinel", "failover") => false,
+        _ => true,
+    }
+}
+
 /// The Sentinel address advertised to peers: `host:port`, `:port` for the host of `advertise.resp`, or empty.
 pub(crate) fn listener_address(config: &ClusterConfig) -> String {
     let address =

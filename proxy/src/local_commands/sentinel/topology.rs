@@ -56,14 +56,11 @@ impl Topology {
         let handle = &shared.handle;
         let (status, health, mut members) = (handle.status(), handle.health_view(), handle.roster());
         if members.is_empty() {
-            let (raft, resp) = (String::new(), status.resp.clone());
             members.push(MemberStatus {
                 id: status.id,
                 voter: true,
-                raft,
-                resp,
-                connected_ms: 0,
-                node: None,
+                resp: status.resp.clone(),
+                ..MemberStatus::default()
             });
         }
         let known = *handle.proxies().leader().borrow();

@@ -166,7 +166,7 @@ impl AdminService for TestService {
         let node = self.status();
         Box::pin(async move {
             let (raft, resp) = (node.raft.clone(), node.resp.clone());
-            vec![MemberStatus { id: 1, voter: true, raft, resp, connected_ms: 0, node: Some(node) }]
+            vec![MemberStatus { id: 1, voter: true, raft, resp, node: Some(node), ..MemberStatus::default() }]
         })
     }
 

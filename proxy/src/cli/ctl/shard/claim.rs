@@ -12,11 +12,25 @@ use crate::cli::failure::Failure;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// The shards claim in the order of their ids, because the first gets the slots of those that are given up.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     let texts = |name| call.args.get_many::<String>(name).into_iter().flatten().map(String::as_str);
+    let mut options = Vec::from_iter(texts("without").flat_map(|id| ["WITHOUT", id]));
+    options.extend(call.args.get_flag("accept-loss").then_some("FORCE"));
+    let claimed = claim(call, std::iter::once(call.address).chain(texts("others")), &options)?;
+    let lines =
+        Vec::from_iter(claimed.iter().map(|(id, slots)| format!("shard {id} serves the slots {slots:?}")));
+    call.show(&lines.join("\n"), json!({ "slots": claimed }))
+}
+
+/// Returns the slots of each shard. They claim in the order of their ids, because the first gets the slots of those
+/// that are given up.
+pub(in crate::cli::ctl) fn claim<'a>(
+    call: &Call<'_>,
+    addresses: impl Iterator<Item = &'a str>,
+    options: &[&str],
+) -> Result<BTreeMap<String, String>, Failure> {
     let mut shards = BTreeMap::new();
-    for address in std::iter::once(call.address).chain(texts("others")) {
+    for address in addresses {
         let status = status_at(call, address).map_err(Failure::because(address))?;
         if !status.enabled {
             return Err(Failure::Failed(format!("{address} is not a shard")));
@@ -30,8 +44,7 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
         let mut command = vec!["RAFT.SHARD", "CLAIM"];
         command
             .extend(shards.iter().filter(|(other, _)| *other != id).flat_map(|(_, (_, raft))| ["AT", raft]));
-        command.extend(texts("without").flat_map(|id| ["WITHOUT", id]));
-        command.extend(call.args.get_flag("accept-loss").then_some("FORCE"));
+        command.extend(options);
         let (mut client, deadline) =
             (Client::connect(address, &call.login, call.patience)?, Instant::now() + call.patience);
         while let Err(error) = client.call(&command).map_err(|error| error.to_string()) {
@@ -40,7 +53,7 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
             }
             std::thread::sleep(RETRY_PAUSE);
         }
-        claimed.insert(id, status_at(call, address)?.own_slots().to_string());
+        claimed.insert(id.clone(), status_at(call, address)?.own_slots().to_string());
     }
     // The next command takes the addresses of all shards from any one.
     let deadline = Instant::now() + call.patience;
@@ -50,9 +63,7 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
         }
         std::thread::sleep(RETRY_PAUSE);
     }
-    let lines =
-        Vec::from_iter(claimed.iter().map(|(id, slots)| format!("shard {id} serves the slots {slots:?}")));
-    call.show(&lines.join("\n"), json!({ "slots": claimed }))
+    Ok(claimed)
 }
 
 /// Whether each of these shards knows the present cluster of all others among them.

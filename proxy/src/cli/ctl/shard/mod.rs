@@ -8,14 +8,14 @@
 //! | [`plan`] | chooses the slots that even out the data |
 
 mod check;
-mod claim;
+pub(super) mod claim;
 mod moves;
 mod plan;
 pub(super) mod shards;
 mod status;
 
 use adapter::shard::Slots;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, Command, value_parser};
 
 use super::call::Call;
 use crate::cli::failure::Failure;
@@ -82,10 +82,9 @@ pub(super) fn command() -> Command {
 }
 
 /// Runs a subcommand.
-pub(super) fn run(call: &Call<'_>, args: &ArgMatches) -> Result<(), Failure> {
-    let (name, args) = args.subcommand().unwrap_or(("", args));
-    // clap stores the flags with the innermost subcommand.
-    let call = &Call { args, address: call.address, login: call.login.clone(), patience: call.patience };
+pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
+    let (name, call) = call.inner();
+    let (call, args) = (&call, call.args);
     match name {
         "check" => check::run(call, args.get_one::<u64>("seconds").copied().unwrap_or_default()),
         "enable" => call.change(&["RAFT.SHARD", "ENABLE"], "sharding is enabled"),

@@ -9,11 +9,14 @@ use crate::cli::client::Client;
 use crate::cli::ctl::call::Call;
 use crate::cli::failure::Failure;
 use crate::cli::status;
+use crate::local_commands::site::Report;
 use crate::resp::client::Value;
 use crate::sharding::status::Status;
 
 /// A node that is silent for this long is left for another.
 const ATTEMPT: Duration = Duration::from_secs(15);
+/// A node that does not accept a connection within this time is tried last.
+const PROBE: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The errors that another attempt would get too.
 const FINAL: [&str; 5] = ["ERR ", "NOPERM", "NOAUTH", "WRONGPASS", "DENIED"];
@@ -26,8 +29,18 @@ pub(in crate::cli::ctl) struct Shards<'a> {
     clients: BTreeMap<String, Client>,
 }
 
-pub(super) fn parse<T: DeserializeOwned>(reply: &Value) -> Result<T, Failure> {
+pub(in crate::cli::ctl) fn parse<T: DeserializeOwned>(reply: &Value) -> Result<T, Failure> {
     serde_json::from_slice(&reply.bytes()).map_err(Failure::because("the reply is not valid"))
+}
+
+/// The beginning of a line about a shard.
+pub(in crate::cli::ctl) fn prefix(id: &str) -> String {
+    if id.is_empty() { String::new() } else { format!("shard {id}: ") }
+}
+
+/// The members that have not answered, as lines.
+pub(in crate::cli::ctl) fn silence(id: &str, silent: &[u64]) -> String {
+    silent.iter().map(|node| format!("\n{}node {node} did not answer", prefix(id))).collect()
 }
 
 /// The status of the shard that has a node at this client address.
@@ -41,7 +54,9 @@ pub(super) fn raft_address(call: &Call<'_>, address: &str) -> Result<String, Fai
     let is_up = |member: &raft::status::MemberStatus| {
         member.node.as_ref().is_some_and(|node| !node.cluster_id.is_empty())
     };
-    let member = members.into_iter().find(|member| is_up(member) && !member.raft.is_empty());
+    // A fenced node is a learner.
+    let members = members.into_iter().filter(|member| is_up(member) && !member.raft.is_empty());
+    let member = members.min_by_key(|member| !member.voter);
     Ok(member.ok_or_else(|| Failure::Failed(format!("{address} is not a member of a cluster")))?.raft)
 }
 
@@ -64,6 +79,28 @@ impl<'a> Shards<'a> {
         let mut shards = Self::of(call, status);
         shards.nodes.remove(&own);
         Ok(shards)
+    }
+
+    /// All shards. A cluster without sharding is one, with an empty id.
+    pub(in crate::cli::ctl) fn all(call: &'a Call<'a>) -> Result<Self, Failure> {
+        // Unlike the status of the shard, this needs no majority.
+        let Report { sharding, .. } = parse(&call.ask(&["RAFT.SITE", "STATUS"])?)?;
+        let mut shards = Self::of(call, sharding);
+        for nodes in shards.nodes.values_mut() {
+            nodes.sort_by_cached_key(|address| Client::connect(address, &call.login, PROBE).is_err());
+        }
+        if shards.nodes.is_empty() {
+            shards.nodes.insert(String::new(), vec![call.address.to_owned()]);
+        }
+        Ok(shards)
+    }
+
+    /// Sends a command that may be repeated to every shard, and parses the JSON of each reply.
+    pub(in crate::cli::ctl) fn ask_all<T: DeserializeOwned>(
+        &mut self,
+        command: &[&str],
+    ) -> Result<BTreeMap<String, T>, Failure> {
+        self.ids().into_iter().map(|id| Ok((id.clone(), parse(&self.ask(&id, command)?)?))).collect()
     }
 
     fn of(call: &'a Call<'a>, status: Status) -> Self {
@@ -136,7 +173,7 @@ impl<'a> Shards<'a> {
                 Err(error) => error.to_string(),
             };
             if FINAL.iter().any(|code| error.starts_with(code)) || Instant::now() >= deadline {
-                return Err(Failure::Failed(format!("shard {id}: {}", error.trim_start_matches("ERR "))));
+                return Err(Failure::Failed(format!("{}{}", prefix(id), error.trim_start_matches("ERR "))));
             }
             nodes.rotate_left(1);
             std::thread::sleep(RETRY_PAUSE);
