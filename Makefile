@@ -186,7 +186,7 @@ lint: python node
 	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null scripts
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
 	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/apps/sentinel tests/apps/shards tests/tests/interop/commands tests/tests/interop/vector_sets tests/apps/redis_py_json.py
-	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues sentinel shards node_redis_json.cjs
+	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues sentinel shards glide.cjs node_redis_json.cjs
 	rubocop --lint --disable-pending-cops --cache false tests/apps/queues tests/apps/sentinel
 	php --syntax-check tests/apps/sentinel/replica.php
 	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings

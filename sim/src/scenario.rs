@@ -13,7 +13,7 @@ use rand::RngExt;
 use crate::nemesis::script::Script;
 use crate::trace::{self, Trace};
 use crate::workload::{Load, probe};
-use crate::world::World;
+use crate::world::{Layout, World};
 use crate::{nemesis, scheduler};
 
 const ROUNDS: usize = 2;
@@ -83,15 +83,15 @@ fn build_and_run(options: &Options, script: Option<Script>, trace: &Arc<Trace>) 
     if let Some(Bug::OfShards(bug)) = options.bug {
         bug.plant();
     }
-    let has_shards = script == Some(Script::Moves);
-    let mut world = World::new(options.seed, options.bug, has_shards, Arc::clone(trace), directory.path())?;
+    let layout = script.map_or(Layout::Single, Script::layout);
+    let mut world = World::new(options.seed, options.bug, layout, Arc::clone(trace), directory.path())?;
     let verdict = play(&mut world, options, script);
     world.describe();
     verdict
 }
 
 fn play(world: &mut World, options: &Options, script: Option<Script>) -> Result<usize> {
-    if script.is_some_and(|script| script != Script::Moves) {
+    if script.is_some_and(|script| script.layout() == Layout::Single) {
         Script::configure(world);
     }
     world.members().into_iter().try_for_each(|slot| world.start(slot))?;

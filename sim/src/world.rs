@@ -28,14 +28,26 @@ use crate::workload::client::Cluster;
 pub(crate) const VOTERS: usize = 5;
 /// One machine is spare, for membership changes.
 pub(crate) const MACHINES: usize = VOTERS + 1;
-/// The machines of the two shards, in a run that has shards.
-pub(crate) const SHARDS: [Range<usize>; 2] = [0..MACHINES / 2, MACHINES / 2..MACHINES];
+/// The machines of the two shards or sites, in a run that has them.
+pub(crate) const HALVES: [Range<usize>; 2] = [0..MACHINES / 2, MACHINES / 2..MACHINES];
+/// The `node.site` of each half.
+pub(crate) const SITES: [&str; 2] = ["a", "b"];
 /// The default timeout for waits, in simulated time.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a condition is checked.
 const POLL: Duration = Duration::from_millis(20);
 /// How often the alarms are checked.
 const ALARM_POLL: Duration = Duration::from_millis(100);
+
+/// What the machines form.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// One group, and a spare machine.
+    Single,
+    Shards,
+    /// One group, whose second half joins as a standby site.
+    Sites,
+}
 
 /// A machine and its node.
 pub(crate) struct Slot {
@@ -55,8 +67,10 @@ pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) network: Network,
     pub(crate) slots: Vec<Slot>,
-    /// The slot that holds no member. Shards have no such machine.
+    /// The slot that holds no member. Shards and sites have no such machine.
     pub(crate) spare: usize,
+    /// The slots whose members should vote.
+    pub(crate) voters: Range<usize>,
     /// The options that all nodes share.
     pub(crate) config: ClusterConfig,
     pub(crate) cluster: Arc<Cluster>,
@@ -68,14 +82,19 @@ impl World {
     pub(crate) fn new(
         seed: u64,
         bug: Option<Bug>,
-        has_shards: bool,
+        layout: Layout,
         trace: Arc<Trace>,
         directory: &Path,
     ) -> Result<Self> {
         let mut random = StdRng::seed_from_u64(seed);
         let (config, owners) = (node::draw_config(&mut random), Arc::default());
         let ledger = |founders| Arc::new(Ledger::new(founders, Arc::clone(&owners)));
-        let ledgers = if has_shards { SHARDS.map(ledger).into() } else { vec![ledger(0..VOTERS)] };
+        let voters = if layout == Layout::Sites { HALVES[0].clone() } else { 0..MACHINES };
+        let ledgers = match layout {
+            Layout::Single => vec![ledger(0..VOTERS)],
+            Layout::Shards => HALVES.map(ledger).into(),
+            Layout::Sites => vec![ledger(voters.clone())],
+        };
         let max_latency = Duration::from_millis(random.random_range(1..30));
         let mut network = Network::new(random.random(), max_latency);
         let slot = |slot: usize| {
@@ -93,14 +112,21 @@ impl World {
                 bug,
             });
             ledger.add(&machine.disk);
-            let config = node::founder(&config, &machine);
+            let mut config = if voters.contains(&slot) {
+                node::founder(&config, &machine)
+            } else {
+                node::joiner(&config, &machine)
+            };
+            if layout == Layout::Sites {
+                SITES[slot * SITES.len() / MACHINES].clone_into(&mut config.node.site);
+            }
             Slot { machine, config, process: None, may_exit: false, may_diverge: false, exit: None }
         };
         let slots = (0..MACHINES).map(slot).collect();
         let (cluster, clients) =
-            (Arc::new(Cluster::new(Arc::clone(&trace), has_shards)), scheduler::runtime(seed)?);
-        let spare = if has_shards { MACHINES } else { VOTERS };
-        Ok(Self { trace, random, network, slots, spare, config, cluster, clients })
+            (Arc::new(Cluster::new(Arc::clone(&trace), layout == Layout::Shards)), scheduler::runtime(seed)?);
+        let spare = if layout == Layout::Single { VOTERS } else { MACHINES };
+        Ok(Self { trace, random, network, slots, spare, voters, config, cluster, clients })
     }
 
     pub(crate) fn tick(&mut self) -> Result<()> {
@@ -252,7 +278,7 @@ impl World {
 
     /// The slots of the members of each Raft group.
     pub(crate) fn groups(&self) -> Vec<Vec<usize>> {
-        if self.cluster.has_shards { SHARDS.map(Vec::from_iter).into() } else { vec![self.members()] }
+        if self.cluster.has_shards { HALVES.map(Vec::from_iter).into() } else { vec![self.members()] }
     }
 
     pub(crate) fn inspect<T>(&self, slot: usize, look: impl FnOnce(&raft::Handle) -> T) -> Option<T> {
@@ -278,13 +304,15 @@ impl World {
         self.until("a leader", |world| Ok(world.leader()))
     }
 
-    /// Whether every member is running and lists exactly the members as voters.
+    /// Whether every member is running and lists exactly the members, with the right ones as voters.
     pub(crate) fn is_settled(&self) -> bool {
         self.groups().iter().all(|members| self.are_settled(members))
     }
 
     fn are_settled(&self, members: &[usize]) -> bool {
-        let member = |slot: &usize| Some((self.status(*slot)?.id, address(*slot).to_string(), true));
+        let member = |slot: &usize| {
+            Some((self.status(*slot)?.id, address(*slot).to_string(), self.voters.contains(slot)))
+        };
         let Some(mut wanted) = members.iter().map(member).collect::<Option<Vec<_>>>() else {
             return false;
         };

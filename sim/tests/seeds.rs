@@ -66,6 +66,13 @@ mod slots_move_under_faults {
     }
 }
 
+mod sites_take_over_and_switch_under_faults {
+    twenty_seeds_each! {
+        "--jobs=1 --script=sites";
+        seeds_1_to_20: 1,
+    }
+}
+
 #[test]
 #[ignore = "make test-all: simulation"]
 fn the_planted_bugs_of_moves_are_found() {

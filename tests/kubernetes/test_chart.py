@@ -33,6 +33,11 @@ class Rendering(unittest.TestCase):
         self.assertNotIn("hush", rendered)
         self.assertIn('"RAFT_PROXY_BACKUP_S3_SECRET_ACCESS_KEY":"aHVzaA=="', rendered)
 
+    def test_zones_are_used_on_request(self) -> None:
+        for value, count in [("false", 0), ("true", 2)]:
+            rendered = run("helm", "template", CHART, "--set", f"image.repository={PROXY_IMAGE},zoneAware={value}")
+            self.assertEqual(rendered.count("topology.kubernetes.io/zone"), count)
+
     def test_bad_values_are_explained(self) -> None:
         for value, message in [
             ("image.repository=", "image.repository must be set"),

@@ -3,6 +3,7 @@
 mod links;
 mod node;
 mod processes;
+mod sites;
 mod status;
 
 use std::path::{Path, PathBuf};

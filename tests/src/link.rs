@@ -45,6 +45,11 @@ impl Link {
 
     /// Starts a relay that adds `latency` to each round trip. Unlike [`Self::delay`], that does not limit throughput.
     pub fn with_latency(target: u16, latency: Duration) -> Self {
+        Self::with_latency_from(target, latency, 0)
+    }
+
+    /// Like [`Self::with_latency`], except for the senders whose ids are bits of `near`.
+    pub fn with_latency_from(target: u16, latency: Duration, near: u64) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let shared_delay = Arc::<Delay>::default();
@@ -67,7 +72,9 @@ impl Link {
                 thread::spawn(move || {
                     let mut start = Vec::new();
                     let delay = || delay.of(sender.load(Ordering::Relaxed));
-                    pass(from_peer, with_latency(node, latency), delay, |said| {
+                    let known = Arc::clone(&sender);
+                    let is_near = move || known.load(Ordering::Relaxed) & near != 0;
+                    pass(from_peer, with_latency(node, latency, is_near), delay, |said| {
                         if start.len() < SENDER_AT + SENDER_BYTES {
                             start.extend_from_slice(said);
                             sender.store(sender_bit(&start), Ordering::Relaxed);
@@ -80,7 +87,7 @@ impl Link {
                 thread::spawn(move || {
                     pass(
                         from_node,
-                        with_latency(peer, Duration::ZERO),
+                        with_latency(peer, Duration::ZERO, || true),
                         || Duration::ZERO,
                         |_| cut_to.load(Ordering::Relaxed) & receiver.load(Ordering::Relaxed) != 0,
                     );
@@ -128,7 +135,7 @@ fn sender_bit(start: &[u8]) -> u64 {
 /// Writes to a connection, and returns whether it is still open. No bytes mean the end of the stream.
 type Sink = Box<dyn FnMut(&[u8]) -> bool>;
 
-fn with_latency(mut to: TcpStream, latency: Duration) -> Sink {
+fn with_latency(mut to: TcpStream, latency: Duration, is_near: impl Fn() -> bool + Send + 'static) -> Sink {
     let mut write = move |bytes: &[u8]| {
         if bytes.is_empty() { to.shutdown(Shutdown::Write) } else { to.write_all(bytes) }.is_ok()
     };
@@ -138,7 +145,7 @@ fn with_latency(mut to: TcpStream, latency: Duration) -> Sink {
     let (sender, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
     thread::spawn(move || {
         in_transit.iter().all(|(sent, bytes)| {
-            thread::sleep(latency.saturating_sub(sent.elapsed()));
+            thread::sleep(if is_near() { Duration::ZERO } else { latency.saturating_sub(sent.elapsed()) });
             write(&bytes)
         })
     });

@@ -33,14 +33,16 @@ pub(crate) const POISON: &str = "poison";
 /// The slots of each shard at the highest index that any of its nodes has applied, by the shard's first machine.
 type Owners = Mutex<BTreeMap<usize, (u64, Slots)>>;
 
+type Positions = BTreeMap<(u64, u64), (usize, Bytes)>;
+
 /// The state of a Raft group for checking durability and state machine safety.
 pub(crate) struct Ledger {
     /// The machines that form the group.
     pub(crate) founders: Range<usize>,
     owners: Arc<Owners>,
-    /// The first position that any node had at each index, and that node's slot. A position holds the log id, the
+    /// The first position that any node had at each generation and index, and that node's slot. A position holds the log id, the
     /// members, the deduplication table and a running hash of the log, so equal positions mean equal histories.
-    positions: Mutex<BTreeMap<u64, (usize, Bytes)>>,
+    positions: Mutex<Positions>,
     disks: Mutex<Vec<Arc<Disk>>>,
 }
 
@@ -112,7 +114,9 @@ impl Storage {
             trace.fail(Failure::Broken(format!("both shards own slot {slot}")));
         }
         let mut positions = lock(&ledger.positions);
-        let (first, mark) = positions.entry(index).or_insert_with(|| (*slot, position.mark.clone()));
+        let (first, mark) = positions
+            .entry((raft::generation::of_position(&position), index))
+            .or_insert_with(|| (*slot, position.mark.clone()));
         if *mark != position.mark {
             let (first, second) = (*first + 1, slot + 1);
             let why = format!("machines {first} and {second} have different positions at index {index}");

@@ -9,6 +9,8 @@
 //! | [`script`] | faults that are constructed step by step |
 //! | [`poison`] | scripts with a command that kills the nodes that apply it |
 //! | [`moves`] | two shards, and faults while slots move between them |
+//! | [`sites`] | two sites, and faults while they switch |
+//! | [`takeover`] | a disaster, a takeover and the return of the old site |
 
 mod data;
 mod links;
@@ -16,7 +18,9 @@ mod moves;
 mod operator;
 mod poison;
 pub(crate) mod script;
+mod sites;
 pub(crate) mod storm;
+mod takeover;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

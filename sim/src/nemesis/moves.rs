@@ -16,7 +16,7 @@ use crate::machine::disk::Condition;
 use crate::network::address;
 use crate::workload::Load;
 use crate::workload::client::Command;
-use crate::world::{SHARDS, World};
+use crate::world::{HALVES, World};
 
 const MOVES: usize = 5;
 /// How long an operator waits for one node, and the faults for their stage.
@@ -53,10 +53,10 @@ pub(super) fn run(world: &mut World) -> Result<Load> {
     // A new shard must be empty.
     world.until("the probe's key to be deleted", |world| {
         let (cluster, delete) = (Arc::clone(&world.cluster), Command::Write("DEL probe".to_owned()));
-        let task = world.spawn(async move { cluster.call(SHARDS[1].start, STEP_TIMEOUT, delete).await });
+        let task = world.spawn(async move { cluster.call(HALVES[1].start, STEP_TIMEOUT, delete).await });
         Ok(matches!(world.join("an operator", task)?, Outcome::Ok(_)).then_some(()))
     })?;
-    for change in [ShardChange::Enable, ShardChange::Add(address(SHARDS[1].start).to_string())] {
+    for change in [ShardChange::Enable, ShardChange::Add(address(HALVES[1].start).to_string())] {
         world.until("two shards", |world| Ok(ask(world, 0, change.clone())?.then_some(())))?;
     }
     let (load, mut moved) = (Load::start(world), 0);
@@ -90,7 +90,7 @@ fn is_excusable(reason: &str) -> bool {
 
 /// Returns whether a node of the shard has confirmed the change.
 fn ask(world: &mut World, shard: usize, change: ShardChange) -> Result<bool> {
-    let (cluster, slot) = (Arc::clone(&world.cluster), world.random.random_range(SHARDS[shard].clone()));
+    let (cluster, slot) = (Arc::clone(&world.cluster), world.random.random_range(HALVES[shard].clone()));
     let change = |node: raft::Handle| async move {
         node.read_barrier(conf::Consistency::Linearizable, 0).await.is_ok()
             && node.change_shard(change).await.is_ok()
@@ -105,7 +105,7 @@ fn records(world: &World, machines: Range<usize>) -> impl Iterator<Item = Option
 
 /// The records of the two shards, once all nodes agree that no move runs.
 fn idle_records(world: &World) -> Option<[Arc<Ownership>; 2]> {
-    let [one, other] = SHARDS.map(|machines| {
+    let [one, other] = HALVES.map(|machines| {
         let all: Vec<_> = records(world, machines).collect::<Option<_>>()?;
         all.iter().all(|record| record.state == State::Idle && *record == all[0]).then(|| Arc::clone(&all[0]))
     });
@@ -116,7 +116,7 @@ fn idle_records(world: &World) -> Option<[Arc<Ownership>; 2]> {
 
 fn has_come(world: &World, source: usize, moment: Moment) -> bool {
     let any = |shard: usize, is: fn(&State) -> bool| {
-        records(world, SHARDS[shard].clone()).flatten().any(|record| is(&record.state))
+        records(world, HALVES[shard].clone()).flatten().any(|record| is(&record.state))
     };
     let is_released = || any(source, |state| matches!(state, State::Sending(_, Stage::Released(_))));
     match moment {
@@ -166,7 +166,7 @@ fn inject(world: &mut World, source: usize, moment: Moment) -> Result<Option<usi
     let faults = [Nothing, Crash, Crash, CrashAll, Pause, Isolate, Separate, SlowDisk, Outrun, Cancel];
     let fault = faults.choose(&mut world.random).copied().unwrap_or(Nothing);
     let shard = world.random.random_range(0..2);
-    let (machines, others) = (SHARDS[shard].clone(), SHARDS[1 - shard].clone());
+    let (machines, others) = (HALVES[shard].clone(), HALVES[1 - shard].clone());
     let any = world.random.random_range(machines.clone());
     let leader = world.leader_among(machines.clone()).unwrap_or(any);
     let slot = if world.random.random_ratio(3, 4) { leader } else { any };

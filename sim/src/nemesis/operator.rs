@@ -19,7 +19,7 @@ const ATTEMPT: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Runs `attempt` on each node in turn until it succeeds.
-fn insist<F: Future<Output = bool> + Send + 'static>(
+pub(super) fn insist<F: Future<Output = bool> + Send + 'static>(
     world: &World,
     slots: Vec<usize>,
     attempt: impl Fn(Handle) -> F + Copy + Send + 'static,

@@ -14,7 +14,7 @@ use crate::machine::disk::Condition;
 use crate::trace::TICK;
 use crate::workload::Load;
 use crate::workload::client::Command;
-use crate::world::{VOTERS, WAIT_TIMEOUT, World};
+use crate::world::{Layout, VOTERS, WAIT_TIMEOUT, World};
 
 /// Long enough for an idle cluster to complete its replication and its syncs.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -37,9 +37,19 @@ pub enum Script {
     PoisonMistaken,
     /// Slots move back and forth between two shards of three nodes, with a fault at a random stage of each move.
     Moves,
+    /// Two sites of three nodes take over from each other and then switch, with a fault at a random step of each.
+    Sites,
 }
 
 impl Script {
+    pub(crate) fn layout(self) -> Layout {
+        match self {
+            Self::Moves => Layout::Shards,
+            Self::Sites => Layout::Sites,
+            _ => Layout::Single,
+        }
+    }
+
     /// Overrides the drawn options that scripts depend on. Must be called before the nodes start.
     pub(crate) fn configure(world: &mut World) {
         for slot in &mut world.slots {
@@ -64,6 +74,7 @@ impl Script {
             Self::PoisonSurvived => poison::rebuild(world, leader),
             Self::PoisonMistaken => poison::coincidence(world, leader),
             Self::Moves => super::moves::run(world),
+            Self::Sites => super::sites::run(world),
         }
     }
 }

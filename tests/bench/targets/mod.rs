@@ -16,6 +16,7 @@ mod rates;
 mod redisraft;
 mod scaling;
 mod shards;
+mod sites;
 mod stalls;
 mod table;
 mod template;
@@ -73,6 +74,8 @@ enum Part {
     Bloom,
     /// CPU time per command by the number of shards, and a move beside a restore and beside Valkey 9.
     Shards,
+    /// The latency beside a standby site, and the pause of a switch.
+    Sites,
 }
 
 /// The options of `--targets`.
@@ -219,6 +222,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Shards) {
         shards::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Sites) {
+        sites::measure(&plan, &mut table);
     }
     let is_complete = table.finish();
     let quietness = others.exit_code();

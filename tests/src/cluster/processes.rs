@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::process::Output;
 
 use nix::sys::signal::Signal;
 
@@ -40,6 +41,11 @@ impl Cluster {
         command.arg(verb).env("RAFT_PROXY_CLUSTER_SECRET", SECRET);
         command.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
         command
+    }
+
+    /// Runs `ctl` with these space-separated arguments on a node.
+    pub fn ctl(&self, index: usize, line: &str) -> Output {
+        cli::run(&Vec::from_iter(["ctl", "--addr", &self.address(index)].into_iter().chain(line.split(' '))))
     }
 
     /// Takes a backup from a node. Returns the report.

@@ -195,3 +195,36 @@ fn each_sentinel_client_reads_from_a_follower() {
         );
     }
 }
+
+#[test]
+fn the_listener_has_its_own_password_or_none() {
+    const NO_AUTH: &str = "-NOAUTH Authentication required.";
+    let mut cluster = Cluster::prepare(&[Embedded], &[("listen.sentinel_password", "finder")]);
+    let (listener, port) = (with_listeners(&mut cluster)[0], cluster.ports()[0]);
+    cluster.nodes[0].set("listen.password", "data");
+    cluster.form();
+    let only_finds = |client: &mut Client| {
+        client.check(&[(ADDR, &address(port)), ("CLIENT SETNAME app", "+OK")]);
+        for line in
+            ["SENTINEL FAILOVER mymaster", "ACL LIST", "CLIENT LIST", "CLIENT KILL TYPE normal", "INFO"]
+        {
+            client.check(&[(line, NO_AUTH)]);
+        }
+        assert!(client.ask("SUBSCRIBE +switch-master").contains("subscribe"));
+    };
+    assert!(Client::connect(port).ask("AUTH finder").starts_with("-WRONGPASS"));
+    let mut with_password = Client::connect(listener);
+    with_password.check(&[(ADDR, NO_AUTH), ("AUTH finder", "+OK"), ("RESET", "+RESET"), (ADDR, NO_AUTH)]);
+    assert!(with_password.ask("HELLO 2 AUTH default finder").contains("sentinel"));
+    only_finds(&mut with_password);
+
+    cluster.run(0, "CONFIG SET listen.sentinel_auth false limits.handshake_timeout 100ms");
+    let mut without = Client::connect(listener);
+    assert!(without.ask("HELLO 2").contains("sentinel"));
+    only_finds(&mut without);
+    Client::connect(port).check(&[(ADDR, NO_AUTH)]);
+    // Neither a change of the users nor the time to log in ends a subscription.
+    cluster.run(0, "ACL SETUSER other on");
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    [with_password, without].iter_mut().for_each(|client| client.check(&[("PING", r#"["pong", ""]"#)]));
+}

@@ -1,4 +1,4 @@
-//! `raft-proxy demo` on Kiwis, on a plug-in storage, and with shards.
+//! `raft-proxy demo` on Kiwis, on a plug-in storage, and with shards and sites.
 
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use tests::ask::{ask, connect, wait_for};
-use tests::cli::stderr;
+use tests::cli::{run, stderr, succeeded};
 use tests::cluster::{beside_tests, binary};
 use tests::engine::{self, Engine};
 use tests::process::Parent;
@@ -18,14 +18,14 @@ fn kiwi_bin(engine: Engine) -> PathBuf {
     }
 }
 
-/// A base port for a three-node demo. All the ports derived from it are free, and outside the ephemeral range.
+/// A base port for a demo of up to four nodes. All the ports derived from it are free, and outside the ephemeral range.
 fn free_port() -> u16 {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let spread = std::process::id() as u16 % 1000;
     (0..1000)
         .map(|step| 12_000 + (spread + step) % 1000 * 8)
         .find(|port| {
-            let all = [0, 1_000, 10_000].into_iter().flat_map(|offset| (0..3).map(move |n| offset + n));
+            let all = [0, 1_000, 10_000].into_iter().flat_map(|offset| (0..4).map(move |n| offset + n));
             all.map(|offset| port + offset).all(is_free)
         })
         .expect("some ports are free")
@@ -109,6 +109,27 @@ fn a_demo_with_shards_divides_the_slots_and_keeps_them_over_a_restart() {
         }
         let elsewhere = ask::<i64>(&mut connect(port), "GET a").unwrap_err();
         assert_eq!(elsewhere.redirect_node(), Some((&*format!("127.0.0.1:{}", port + 2), 15495)));
+        demo.interrupt();
+    }
+}
+
+#[test]
+fn a_demo_with_sites_keeps_its_active_one_over_a_restart() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    for (shape, leading) in
+        [("--sites 2 --shards 2 --nodes 1", "site a  leader"), ("--nodes 1", "site b  leader")]
+    {
+        let mut command = Command::new(binary());
+        command
+            .arg("demo")
+            .args(shape.split(' '))
+            .args(["--port", &port.to_string(), "--dir"])
+            .arg(dir.path());
+        let mut demo = Parent(command.stdout(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap());
+        let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
+        let said = lines.by_ref().map(Result::unwrap).take_while(|line| !line.contains("Ctrl-C"));
+        assert_eq!(said.filter(|line| line.contains(leading)).count(), 2);
+        succeeded(run(&["ctl", "site", "switch", "b", "--addr", &format!("127.0.0.1:{port}")]));
         demo.interrupt();
     }
 }

@@ -313,8 +313,11 @@ fn check_catalog(engine: Engine) {
         if metric.scope == Scope::External && !engine.is_kiwi() {
             continue;
         }
-        // This test has no snapshot failure, rejected connection, TLS or audit log.
+        // This test has no snapshot failure, rejected connection, TLS, audit log, move or site.
         let uncounted = [
+            "raft_proxy_shard_moving_slots",
+            "raft_proxy_shard_hidden_keys",
+            "raft_proxy_site_lag_seconds",
             "raft_proxy_snapshot_make_failures_total",
             "raft_proxy_network_refused_connections_total",
             "raft_proxy_connections_turned_away_total",

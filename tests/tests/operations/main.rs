@@ -1,6 +1,7 @@
 //! Configuration, administration, resource limits and security.
 
 mod acl;
+mod all_nodes;
 mod assembly;
 mod audit;
 mod client_memory;

@@ -138,8 +138,13 @@ impl Shard {
     }
 
     pub(crate) async fn enable(&self) {
-        let member = Member { id: 1, resp: format!("shard{}:6400", self.id), raft: String::new() };
-        let shard = shard::Shard { version: 1, cluster_id: self.id.to_string(), members: vec![member] };
+        let member = Member { id: 1, resp: format!("shard{}:6400", self.id), ..Member::default() };
+        let shard = shard::Shard {
+            version: 1,
+            cluster_id: self.id.to_string(),
+            generation: 0,
+            members: vec![member],
+        };
         self.step(Step::Enable { id: self.id, shard, must_be_empty: false }).await.unwrap();
     }
 

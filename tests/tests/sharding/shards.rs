@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use redis::cluster::{ClusterClient, ClusterConnection};
 use serde_json::Value;
 use tests::ask::{retry, wait_for};
-use tests::cli::{run, succeeded};
+use tests::cli::succeeded;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::process::hangs;
@@ -22,8 +22,7 @@ pub(crate) fn group(engines: &[Engine], settings: &[(&str, &str)]) -> Cluster {
 
 /// Runs `ctl` on a cluster's last running node.
 pub(crate) fn ctl(cluster: &Cluster, line: &str) -> Output {
-    let address = cluster.address(*cluster.running().last().unwrap());
-    run(&Vec::from_iter(["ctl", "--addr", &address].into_iter().chain(line.split(' '))))
+    cluster.ctl(*cluster.running().last().unwrap(), line)
 }
 
 pub(crate) fn status(cluster: &Cluster, index: usize) -> Value {

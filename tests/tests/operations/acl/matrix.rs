@@ -49,6 +49,7 @@ const VERBS: &[(&str, &str)] = &[
     ("transfer 9", "RAFT.TRANSFER_LEADER"),
     ("shard status", "RAFT.SHARD STATUS"),
     ("shard disable", "RAFT.SHARD DISABLE"),
+    ("site status", "RAFT.SITE STATUS"),
     ("user add app", "ACL USERS"),
     ("user list", "ACL LIST"),
     ("user remove unknown", "ACL DELUSER"),
