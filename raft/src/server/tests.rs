@@ -25,6 +25,7 @@ use crate::snapshot::transfer::fetch::Wanted;
 use crate::snapshot::transfer::protocol::Head;
 use crate::snapshot::transfer::receive::Recipient;
 use crate::task::boxed::Boxed;
+use crate::types::Peer;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
 mod limits;
