@@ -1,6 +1,8 @@
 //! A node's identity and cluster secrets, which authenticate peer connections in both directions.
 
+use hyper::header::{HeaderName, HeaderValue};
 use std::sync::Arc;
+use std::sync::OnceLock;
 
 use conf::Live;
 
@@ -32,6 +34,15 @@ const UNFENCED: &[&str] = &[
     path::SHARD,
 ];
 
+/// The requests that compare or copy content. Logs of different [generations](crate::generation) have different entries at
+/// the same index, so both nodes must be in the same one.
+const WITHIN_GENERATION: &[&str] = &[path::DIGESTS, path::INTEGRITY, path::SNAPSHOT_FETCH];
+/// The header of those requests with the sender's generation, unless that is 0.
+pub(crate) const GENERATION: HeaderName = HeaderName::from_static("generation");
+
+/// Reads the generation of a running member's log.
+type ReadGeneration = Box<dyn Fn() -> u64 + Send + Sync>;
+
 /// Why the credentials cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
@@ -60,6 +71,8 @@ pub(crate) struct Credentials {
     pub(crate) tls: Arc<tls::Port>,
     /// The voided commands, on which two nodes must agree before they replicate.
     pub(crate) ledger: Arc<Ledger>,
+    /// Set once the member runs.
+    pub(crate) generation: Arc<OnceLock<ReadGeneration>>,
 }
 
 /// The identity that a caller presents, and the node that it expects to reach.
@@ -112,6 +125,7 @@ impl Credentials {
             plaintext: PlaintextPeers::of(&config.node.data_dir),
             tls,
             ledger: Arc::default(),
+            generation: Arc::default(),
         })
     }
 
@@ -123,6 +137,12 @@ impl Credentials {
     /// Whether a request to or from a peer must be refused.
     pub(crate) fn fences(&self, peer: NodeId, path: &str) -> bool {
         !self.ledger.agrees_with(peer) && !UNFENCED.contains(&path)
+    }
+
+    /// The [`GENERATION`] that a request to or from this node must have.
+    pub(crate) fn generation_for(&self, path: &str) -> Option<HeaderValue> {
+        let read = self.generation.get().filter(|_| WITHIN_GENERATION.contains(&path))?;
+        Some(read()).filter(|number| *number > 0).map(HeaderValue::from)
     }
 
     /// The claim that this node presents when it connects to `target`.

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::MAX_IDLE_AGE;
 use super::body::Outgoing;
-use super::credentials::{Credentials, FENCED, Verdict};
+use super::credentials::{Credentials, FENCED, GENERATION, Verdict};
 use super::frames::caller::{FrameSlot, PendingRequest, Unanswered};
 use super::frames::{self, RpcKind};
 use super::handshake::{self, AuthenticatedPeer, HandshakeError};
@@ -251,6 +251,9 @@ impl Pool {
         let mut request = Request::new(body);
         *request.method_mut() = Method::POST;
         *request.uri_mut() = hyper::Uri::from_static(path);
+        request
+            .headers_mut()
+            .extend(self.credentials.generation_for(path).map(|number| (GENERATION, number)));
         loop {
             if connection.sender.ready().await.is_ok() || fresh {
                 stage.set(Stage::SENT);

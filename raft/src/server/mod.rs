@@ -63,6 +63,7 @@ use crate::error::ProposeError;
 use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
+use crate::network::credentials::GENERATION;
 use crate::network::credentials::{Credentials, FENCED};
 use crate::network::frames::{PROTOCOL, RpcKind};
 use crate::network::gate::{self, Caller};
@@ -194,6 +195,10 @@ impl Server {
             && ![path::SITE, path::STATUS, path::HEALTH].contains(&request.uri().path())
         {
             return Err(superseded());
+        }
+        if request.headers().get(GENERATION) != self.credentials.generation_for(request.uri().path()).as_ref()
+        {
+            return Err(unavailable("the two nodes are in different generations".to_owned()));
         }
         let voiding_at = |path: &str| self.voiding.get().filter(|_| request.uri().path() == path);
         if let Some(report) = voiding_at(path::STATUS).and_then(|voiding| voiding.status_report()) {

@@ -22,7 +22,7 @@ use crate::workload::client::{Command, RETRY};
 use crate::world::{HALVES, MACHINES, SITES, Task, World};
 
 /// How long an operator waits for one node.
-const PATIENCE: Duration = Duration::from_secs(8);
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long the writer does.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -35,8 +35,9 @@ pub(super) fn run(world: &mut World, site: usize) -> Result<()> {
     let (key, stop) = (format!("takeover-{}", SITES[site]), Arc::<AtomicBool>::default());
     let writer = write(world, old.clone(), key.clone(), Arc::clone(&stop));
     let (slot, cluster) = (new.start, Arc::clone(&world.cluster));
-    let early = world
-        .spawn(async move { cluster.ask(slot, PATIENCE, move |node| attempt(node, site, Some(0))).await });
+    let early = world.spawn(async move {
+        cluster.ask(slot, OPERATOR_TIMEOUT, move |node| attempt(node, site, Some(0))).await
+    });
     let early = world.join("an early takeover", early)?;
     require(early == Outcome::Ok(Some(Takeover::NotNeeded)), || {
         format!("a healthy site is taken over: {early:?}")
@@ -128,9 +129,9 @@ fn take_over(world: &mut World, site: usize) -> Result<u64> {
     let (mut announced, mut crashes) = (u64::MAX, world.random.random_range(0..=2));
     let ask = |world: &World, slot, confirmed| {
         let cluster = Arc::clone(&world.cluster);
-        world.spawn(
-            async move { cluster.ask(slot, PATIENCE, move |node| attempt(node, site, confirmed)).await },
-        )
+        world.spawn(async move {
+            cluster.ask(slot, OPERATOR_TIMEOUT, move |node| attempt(node, site, confirmed)).await
+        })
     };
     world.until("a takeover", |world| {
         let slot = world.random.random_range(HALVES[site].clone());
@@ -164,7 +165,7 @@ fn crash_amid_takeover(world: &mut World, site: usize) -> Result<()> {
         2 => slots.clone().map(|slot| world.last_written(slot)).max(),
         _ => world.leader_among(slots.clone()).map(|slot| slot as u64),
     };
-    let (before, deadline) = (progress(world), world.trace.now() + PATIENCE / 2);
+    let (before, deadline) = (progress(world), world.trace.now() + OPERATOR_TIMEOUT / 2);
     while progress(world) == before && world.trace.now() < deadline {
         world.tick()?;
     }
@@ -185,7 +186,7 @@ fn rejoin(world: &mut World) -> Result<()> {
                 let _ = node.rejoin_site(site.to_owned()).await;
             }
         };
-        let task = world.spawn(async move { cluster.ask(slot, PATIENCE, both).await });
+        let task = world.spawn(async move { cluster.ask(slot, OPERATOR_TIMEOUT, both).await });
         for _ in 0..4 {
             wait(world, 400)?;
             if crashes > 0 && world.random.random_ratio(1, 3) {

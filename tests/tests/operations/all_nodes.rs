@@ -24,8 +24,12 @@ fn a_setting_survives_restarts_and_reaches_a_node_that_was_away() {
     succeeded(cluster.ctl(2, "config set maxclients default"));
     assert_eq!(get(&cluster), own);
 
-    succeeded(cluster.ctl(0, "config set log.level debug,openraft=warn"));
-    cluster.wait_for_log(2, "DEBUG");
+    succeeded(cluster.ctl(0, "config set log.level off"));
+    cluster.run(2, "CONFIG SET timeout 98765");
+    succeeded(cluster.ctl(0, "config set log.level default"));
+    cluster.run(2, "CONFIG SET limits.max_pipeline 777");
+    cluster.wait_for_log(2, "limits.max_pipeline = 777");
+    assert!(!cluster.log(2).contains("limits.idle_timeout"));
 }
 
 #[test]
@@ -64,10 +68,10 @@ fn health_reports_options_that_differ() {
 
 #[test]
 fn the_slow_log_names_a_script_that_was_sent_to_another_node() {
-    const SCRIPT: &str = "for i = 1, 2e7 do end return redis.call('INCR', KEYS[1])";
+    const SCRIPT: &str = "for i = 1, 5e7 do end return redis.call([[INCR]], KEYS[1])";
     let cluster = Cluster::start(&[Embedded; 3]);
-    let leader = cluster.leader();
-    let (scripted, waiting) = ((leader + 1) % 3, (leader + 2) % 3);
+    let waiting = cluster.leader();
+    let (scripted, third) = ((waiting + 1) % 3, (waiting + 2) % 3);
     let (mut script, mut writer) = (cluster.client(scripted), cluster.client(waiting));
     script.send(&[b"EVAL", SCRIPT.as_bytes(), b"1", b"n"]);
     while writer.pipeline(&["SET k v", "GET n"])[1].bytes().is_none() {}
@@ -75,7 +79,7 @@ fn the_slow_log_names_a_script_that_was_sent_to_another_node() {
 
     let cause = format!(" ms for EVAL {SCRIPT})");
     assert!(writer.ask("SLOWLOG GET 128").contains(&cause));
-    let merged = cli::json(cluster.ctl(leader, "slowlog --count 128 --json"));
+    let merged = cli::json(cluster.ctl(third, "slowlog --count 128 --json"));
     let has = |index: usize, is: &dyn Fn(&[serde_json::Value]) -> bool| {
         let mut entries = merged["entries"].as_array().unwrap().iter();
         entries.any(|entry| entry["node"] == index + 1 && is(entry["arguments"].as_array().unwrap()))
@@ -84,5 +88,5 @@ fn the_slow_log_names_a_script_that_was_sent_to_another_node() {
     assert!(
         has(waiting, &|args| args[0] == "SET" && args.last().unwrap().as_str().unwrap().ends_with(&cause))
     );
-    assert!(succeeded(cluster.ctl(leader, "slowlog --count 128")).contains(&cause));
+    assert!(succeeded(cluster.ctl(third, "slowlog --count 128")).contains(&cause));
 }

@@ -47,7 +47,8 @@ impl Changes {
             TargetRole::Gone => return refused("the member at this address is being removed"),
             // An earlier replacement may have acknowledged entries before it lost its data too.
             _ if there.len() > 1 => {
-                if !votes {
+                // A learner that is being replaced leaves at once, and the address must stay a member's.
+                if !votes && peer.target == TargetRole::Voter {
                     self.change(Change::Remove { id: old, force: false }).await?;
                 }
                 return Err(ChangeError::Busy("an earlier replacement is still in progress".to_owned()));

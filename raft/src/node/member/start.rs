@@ -13,6 +13,7 @@ use super::{Member, spawn};
 use crate::backup::Backups;
 use crate::election::state::Elections;
 use crate::enrollment::{self, Enrollment, EnrollmentKind};
+use crate::generation::of_entry;
 use crate::health::HealthMonitor;
 use crate::host::PeerListener;
 use crate::network::credentials::Credentials;
@@ -54,7 +55,8 @@ impl Member {
         let credentials =
             Credentials { ledger: Arc::clone(&ledger), ..Credentials::of(&live, id, &cluster_id)? };
         let peers = Peers::new(credentials.clone(), how.places());
-        let plaintext = credentials.plaintext.clone();
+        let (plaintext, own_generation) =
+            (credentials.plaintext.clone(), Arc::clone(&credentials.generation));
         let elections = Elections::configured(&config.raft);
         if fence::is_recorded(&config.node.data_dir) {
             elections.fence();
@@ -118,6 +120,9 @@ impl Member {
             Components { id, live, raft, log, machine, peers, elections, lease, clock, health, proxies };
         let member = Self::new(parts.assemble(), beginning, commits, failed_snapshots);
         contact.attach(member.replica.leadership.clone());
+        let replica = Arc::downgrade(&member.replica);
+        own_generation
+            .get_or_init(|| Box::new(move || of_entry(replica.upgrade().and_then(|it| it.last_entry()))));
         // A site that was taken over must not serve, not even briefly.
         member.sites.start().await;
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
