@@ -38,6 +38,11 @@ impl QuorumCheck {
         let _ = self.leadership.set(leadership);
     }
 
+    /// Whether a follower is in another site, which has no voters.
+    pub(super) fn is_standby(&self, target: NodeId) -> bool {
+        self.leadership.get().is_some_and(|leadership| leadership.distant().contains(&target))
+    }
+
     /// Fails if the leader with this vote must not send anything to `target` now.
     pub(super) async fn check(&self, pool: &Pool, target: NodeId, vote: Vote) -> Result<(), CallError> {
         let Some(leadership) = self.leadership.get().filter(|_| !has_bug(Bug::HeartbeatsWithoutQuorum))

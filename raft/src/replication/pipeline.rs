@@ -59,6 +59,10 @@ impl Pipelining {
         commit: Option<LogId>,
     ) -> Option<Pipeline> {
         self.round_trip(follower).filter(|_| acknowledged.leader_id == vote.leader_id)?;
+        // No commit waits for a standby site, and one append per round trip costs the leader far less.
+        if follower.contact.is_standby(follower.id) {
+            return None;
+        }
         let (commit, announced) = watch::channel(commit);
         let (progress, watched) = watch::channel(acknowledged);
         let sender = Sender { shared: self.clone(), follower: follower.clone(), vote, progress };
