@@ -458,3 +458,20 @@ describe('the console', () => {
     assert.equal(await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie])), '[{},{},""]');
   });
 });
+
+describe('the console of a cluster in two sites', () => {
+  const demo = new Demo({ isEmbedded: true, sites: 2 });
+  const open = setUp(demo);
+
+  it("shows the other node's slow commands, and the standby's lag", async () => {
+    await demo.redis(2, 'EVAL', 'for i = 1, 3e7 do end', '0');
+    const page = await open(1);
+    await go(page, 'Slow log');
+    await shows(page.getByRole('row').filter({ hasText: 'EVAL for i = 1, 3e7 do end 0' }), /s2127\.0\.0\.1:/);
+    await go(page, 'Overview');
+    await shows(card(page, 'Sites'), /aActiveNode 1bStandby0\.0 sNode 2/);
+    process.kill(demo.node(2).pid, 'SIGKILL');
+    await shows(card(page, 'Sites'), /bStandby[2-9]\.\d s/);
+    await shoot(page, 'sites');
+  });
+});

@@ -63,6 +63,7 @@ export class Demo {
    * @param {boolean} [options.isEmbedded] One node with the embedded engine.
    * @param {boolean} [options.hasTls] The consoles also serve TLS, where a certificate signs in the user `admin`.
    * @param {number} [options.keys] Keys that the first Kiwi has beforehand.
+   * @param {number} [options.sites] The number of sites, each with that many nodes.
    */
   constructor(options = {}) {
     this.options = options;
@@ -113,9 +114,10 @@ export class Demo {
 
   /** Runs the demo, and waits until it has a leader. */
   async launch() {
-    const count = this.options.isEmbedded ? 1 : 3;
+    const [size, sites] = [this.options.isEmbedded ? 1 : 3, this.options.sites ?? 1];
+    const count = size * sites;
     const backend = this.options.isEmbedded ? [] : ['--backend', 'kiwi', '--kiwi-bin', program('kiwi-stand-in')];
-    const args = ['--port', `${this.#port}`, '--dir', this.dir, '--nodes', `${count}`, ...backend];
+    const args = ['--port', `${this.#port}`, '--dir', this.dir, '--nodes', `${size}`, '--sites', `${sites}`, ...backend];
     const { stdout, stderr } = this.spawn(program('raft-proxy'), ['demo', ...args]);
     let said = '';
     stderr.on('data', (text) => (said += text));
@@ -125,7 +127,7 @@ export class Demo {
     }
     stdout.resume();
     const urls = said.match(/http:\S+/g) ?? [];
-    for (const [, id, port, pid, kiwiPid] of said.matchAll(/node (\d) +\S+:(\d+) +\w+ +pid (\d+)(?:.* pid (\d+))?/g)) {
+    for (const [, id, port, pid, kiwiPid] of said.matchAll(/node (\d) +\S+:(\d+) +[\w ]+? +pid (\d+)(?:.* pid (\d+))?/g)) {
       this.#nodes.set(+id, { port: +port, pid: +pid, kiwiPid: +kiwiPid, url: urls[+id - 1] });
     }
     assert.ok(this.#nodes.size === count && urls.length === count, `the demo said: ${said}`);
