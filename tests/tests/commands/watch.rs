@@ -147,6 +147,8 @@ fn a_missing_key_that_is_watched_without_a_majority_aborts_once_that_is_back() {
         (client, queued)
     };
     let mut watching = ["GET x", "GET x", "SET x 1"].map(watch);
+    // A node queues no write before it has confirmed its users with a majority.
+    cluster.run(0, "SET other 1");
     cluster.kill(1);
     wait_for("the majority's loss", || cluster.client(0).ask("CLUSTER INFO").contains("cluster_state:fail"));
     for (client, queued) in &mut watching {
