@@ -40,7 +40,7 @@ export function facts(style, rows) {
 /**
  * A table that becomes a list of labelled cells in a narrow window. Each row's first cell is its header.
  * @param {{label: string, style?: string}[]} columns
- * @param {{key: number, cells: Child[]}[]} rows
+ * @param {{key: number | string, cells: Child[]}[]} rows
  */
 export function table(columns, rows) {
   const head = columns.map(({ label, style }) => h('th', { scope: 'col', class: style }, label));

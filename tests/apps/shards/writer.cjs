@@ -21,7 +21,9 @@ const LIBRARIES = {
     return (key) => client.incr(key);
   },
   async glide() {
-    const client = await require('@valkey/valkey-glide').GlideClusterClient.createClient({ addresses: [{ host, port }] });
+    // The default of 250 ms would time the machine. The benchmark measures the pause.
+    const options = { addresses: [{ host, port }], requestTimeout: 10_000 };
+    const client = await require('@valkey/valkey-glide').GlideClusterClient.createClient(options);
     return (key) => client.incr(key);
   },
   async bullmq() {
