@@ -73,7 +73,7 @@ pub(crate) struct Users {
 }
 
 /// A client's credentials, kept while they may have to be verified again.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum Credentials {
     /// No credentials: the client is `default`.
     #[default]

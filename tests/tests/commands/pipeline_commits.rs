@@ -59,6 +59,8 @@ const ROUNDS: &[(&str, &str)] = &[
     ("INCR u;PUBSUB NUMSUB c;", ":8 [\"c\", :0]"),
     ("INCR c;CLUSTER KEYSLOT c;COMMAND GETKEYS GET c;ACL WHOAMI;", ":8 :7365 [\"c\"] \"default\""),
     ("INCR v;ACL USERS;", ":8 [\"default\"]"),
+    ("INCR w;CLIENT SETNAME a;CLIENT GETNAME;CLIENT SETNAME b;", ":8 +OK \"a\" +OK"),
+    ("INCR x;RAFT.CONSISTENCY lease;RAFT.CONSISTENCY;READWRITE;", ":8 +OK \"lease\" +OK"),
     ("GET r;INCR r;", "\"7\" :8"),
     ("PUBLISH c m;INCR s;PING;GET;", ":0 :8 +PONG -ERR wrong number of arguments for 'get' command"),
 ];
@@ -78,6 +80,44 @@ fn eight_rounds_share_one_log_entry() {
         }
         cluster.assert_equal_digests();
     });
+}
+
+#[test]
+fn each_command_of_an_entry_has_the_user_and_the_protocol_of_its_place() {
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    for index in both(&cluster) {
+        let mut client = cluster.client(index);
+        client.check(&[
+            ("ACL SETUSER u on >p ~own* +@all", "+OK"),
+            ("FLUSHALL", "+OK"),
+            ("HSET h f 1", ":1"),
+        ]);
+        let text = "HGETALL h;ACL WHOAMI;HELLO 3;HGETALL h;AUTH u wrong;AUTH u p;ACL WHOAMI;SET own 1;KEYS *;GET h;\
+                    CLIENT INFO;SLOWLOG LEN;HELLO 2 AUTH default any;HGETALL h;";
+        let (replies, is_one) = in_one_entry(&mut client, text);
+        let texts = Vec::from_iter(replies.iter().map(|reply| format!("{reply:?}")));
+        assert!(matches!(replies[3], Frame::Map(_)) && texts[4].starts_with("-WRONGPASS"), "{texts:?}");
+        assert_eq!(
+            [0, 1, 6, 8, 13].map(|at| &*texts[at]).join(" "),
+            r#"["f", "1"] "default" "u" ["own"] ["f", "1"]"#
+        );
+        assert!(texts[9].starts_with("-NOPERM") && texts[10].contains(" user=u "), "{texts:?}");
+        assert!(is_one, "{texts:?}");
+    }
+}
+
+#[test]
+fn a_pop_that_blocks_keeps_the_user_and_the_protocol_of_its_place() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
+    let (mut client, mut other) = (cluster.client(0), cluster.client(0));
+    other.check(&[("ACL SETUSER u on >p ~own* +@all", "+OK")]);
+    send(&mut client, "INCR n;BZPOPMIN z 0;HELLO 3 AUTH u p SETNAME late;ZINCRBY own 1 m");
+    other.await_info("clients", "blocked_clients:1");
+    assert!(!other.ask("CLIENT LIST").contains("name=late"));
+    other.check(&[("ZADD z 2 m", ":1")]);
+    let replies = Vec::from_iter((0..4).map(|_| client.receive()));
+    assert_eq!(shown(&replies[..2]), r#":1 ["z", "m", "2"]"#);
+    assert!(matches!(replies[2..], [Frame::Map(_), Frame::Double(_)]), "{replies:?}");
 }
 
 #[test]

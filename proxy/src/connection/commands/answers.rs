@@ -28,7 +28,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if group.is_empty() {
             return Ok(());
         }
-        let Group { requests, steps, proposal, .. } = std::mem::replace(group, Group::new(group.requests));
+        let Group { requests, steps, proposal, profile, .. } =
+            std::mem::replace(group, Group::new(group.requests));
+        if let Some(profile) = profile {
+            profile.restore(&mut self.caller);
+        }
         let (mut steps, last) = (steps.into_iter(), self.counts.last());
         self.counts.show_last(&self.caller);
         self.commit(proposal, &mut steps, requests).await?;
@@ -106,7 +110,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     commands += exec.count_queued(&mut self.counts);
                     exec.call
                 }
-                Task::Handover(_) | Task::KeyCounts | Task::Local(_) | Task::Reply(_) => continue,
+                Task::Handover(_) | Task::KeyCounts | Task::Local(_) | Task::Switch(_) | Task::Reply(_) => {
+                    continue;
+                }
             };
             self.counts.add(call.found);
             (first, commands) = (first.or(Some(call.request)), commands + 1);
@@ -163,7 +169,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Task::Write(call) | Task::Blocking(call, _) | Task::Publish(call) => {
                 self.caller.count_failure(call.found, &reply);
             }
-            Task::Exec(_) | Task::Local(_) | Task::Reply(_) => {}
+            Task::Exec(_) | Task::Local(_) | Task::Switch(_) | Task::Reply(_) => {}
         }
         Ok(self.put_owned(reply).await?)
     }
@@ -212,6 +218,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let reply = Box::pin(self.ask_front(call.found, &args)).await;
                 self.caller.session.key_counts = None;
                 self.put_owned(reply.unwrap_or(Reply::Null)).await
+            }
+            Task::Switch(profile) => {
+                profile.restore(&mut self.caller);
+                Ok(())
             }
             Task::Reply(reply) => self.put_owned(reply).await,
             // No write follows, so `INFO` counts the keys itself.

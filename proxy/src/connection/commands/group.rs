@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::exec::Exec;
+use super::profile::Profile;
 use super::reads::ReadCall;
 use crate::blocked::{KeyHash, Pop, encode_hashes};
 use crate::connection::Connection;
@@ -42,6 +43,8 @@ pub(crate) struct Group<'a> {
     pub(super) proposal: Proposal,
     /// The number of leading steps that the proposal covers.
     covered: usize,
+    /// The profile at the first step, if a later one changes it.
+    pub(super) profile: Option<Box<Profile>>,
 }
 
 /// A command of a group.
@@ -74,13 +77,15 @@ pub(super) enum Task {
     KeyCounts,
     /// One of the proxy's own commands that neither uses data nor affects other commands.
     Local(Call),
+    /// Changes the profile for the steps after it. It has no reply.
+    Switch(Box<Profile>),
     Reply(Reply),
 }
 
 impl<'a> Group<'a> {
     /// An empty group of this pipeline.
     pub(crate) fn new(requests: &'a Requests) -> Self {
-        Self { requests, steps: SmallVec::new(), proposal: Proposal::default(), covered: 0 }
+        Self { requests, steps: SmallVec::new(), proposal: Proposal::default(), covered: 0, profile: None }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -232,8 +237,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Moves the steps after the last write into the proposal, if all can run there and fit. Returns whether it did.
-    fn log_steps(&mut self, group: &mut Group<'_>) -> bool {
-        let Group { requests, steps, proposal, covered } = group;
+    pub(super) fn log_steps(&mut self, group: &mut Group<'_>) -> bool {
+        let Group { requests, steps, proposal, covered, .. } = group;
         let bytes_of = |step: &Step| match &step.task {
             Task::Read(ReadCall { request, .. }) | Task::Publish(Call { request, .. }) => {
                 logged_bytes(requests.args(*request))
@@ -292,7 +297,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let commands = exec.encode(&self.caller)?;
                 return Ok(exec.join(proposal, commands));
             }
-            Task::Write(_) | Task::Blocking(..) | Task::Local(_) | Task::Reply(_) => return Ok(0),
+            Task::Write(_) | Task::Blocking(..) | Task::Local(_) | Task::Switch(_) | Task::Reply(_) => {
+                return Ok(0);
+            }
         }
         Ok(1)
     }

@@ -8,10 +8,13 @@ use raft::Handle;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::group::{Call, Group, Task};
+use super::profile::Profile;
+use super::pubsub::publishes;
 use crate::clients::LARGE;
 use crate::connection::Connection;
 use crate::connection::closed::{Closed, Interrupt};
 use crate::local_commands;
+use crate::resp::Requests;
 use crate::resp::lookup::{Found, named};
 use crate::session::Watched;
 
@@ -24,7 +27,9 @@ pub(super) enum Effect {
     CountsKeys,
     /// It only changes how later commands are admitted, so it runs at once.
     Admission,
-    /// It observes or changes the server or the protocol, so the earlier commands must be answered first.
+    /// It changes or reports the connection's [`Profile`]. If a write follows, it runs at once.
+    Profile,
+    /// It changes the server or waits for it, so the earlier commands must be answered first.
     Server,
 }
 
@@ -40,16 +45,29 @@ impl Effect {
             (None, "waitaof") if is_implied(2) => Self::None,
             (None, "info") => Self::CountsKeys,
             (None, "ping" | "echo" | "time" | "command" | "role" | "lastsave" | "lolwut")
-            | (None, "raft.token" | "raft.status" | "raft.backend" | "raft.help")
+            | (
+                None,
+                "raft.token" | "raft.status" | "raft.backend" | "raft.help" | "raft.slowlog" | "asking",
+            )
             | (Some(_), "help")
-            | (Some("client"), "id" | "getname" | "setname" | "setinfo")
-            | (Some("cluster"), "info" | "keyslot" | "myid" | "nodes" | "shards" | "slots")
+            | (Some("client"), "id" | "getname" | "getredir" | "no-evict")
+            | (
+                Some("cluster"),
+                "info" | "keyslot" | "links" | "myid" | "myshardid" | "nodes" | "replicas" | "shards"
+                | "slaves" | "slots",
+            )
+            | (Some("slowlog"), "get" | "len")
+            | (Some("latency"), "doctor" | "graph" | "histogram" | "history" | "latest")
             | (Some("config"), "get")
-            | (Some("acl"), "cat" | "genpass" | "getuser" | "list" | "users" | "whoami")
+            | (Some("acl"), "cat" | "dryrun" | "genpass" | "getuser" | "list" | "users" | "whoami")
             | (Some("module"), "list")
             | (Some("command" | "pubsub"), _) => Self::None,
             (None, "select" | "exec" | "discard" | "unwatch") | (Some("client"), "caching" | "reply") => {
                 Self::Admission
+            }
+            (None, "auth" | "hello" | "raft.consistency" | "readonly" | "readwrite")
+            | (Some("client"), "info" | "list" | "no-touch" | "setinfo" | "setname" | "trackinginfo") => {
+                Self::Profile
             }
             _ => Self::Server,
         }
@@ -71,6 +89,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.run_front(call.found, args).await?;
             }
             _ if group.is_empty() => self.run_front(call.found, args).await?,
+            Effect::Profile if has_write_after(group.requests, call.request) && self.log_steps(group) => {
+                group.profile.get_or_insert_with(|| Box::new(Profile::of(&self.caller)));
+                let reply = self.ask_front(call.found, args).await.unwrap_or(Reply::Null);
+                group.push(&self.caller.session, Task::Switch(Box::new(Profile::of(&self.caller))), 0);
+                group.push(&self.caller.session, Task::Reply(reply), 0);
+            }
+            Effect::Profile => {
+                self.run_group(group).await?;
+                self.run_front(call.found, args).await?;
+            }
             Effect::Admission => {
                 if let Some(reply) = self.ask_front(call.found, args).await {
                     group.push(&self.caller.session, Task::Reply(reply), 0);
@@ -168,4 +196,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             transaction.is_refused = true;
         }
     }
+}
+
+/// Whether a later request of the pipeline may need the log.
+fn has_write_after(requests: &Requests, index: usize) -> bool {
+    let writes = |index| {
+        let args: Vec<&[u8]> = requests.args(index).collect();
+        named(&args).is_some_and(|found| found.spec.handler.may_write() || publishes(found.spec))
+    };
+    (index + 1..requests.len()).any(writes)
 }

@@ -3,6 +3,7 @@
 //! | module | commands |
 //! |---|---|
 //! | [`group`], [`answers`] | the commands that share one commit: collecting them, and running them |
+//! | [`profile`] | the state of the connection at each place in a group |
 //! | [`reads`] | reads outside the log |
 //! | [`time_slice`] | a long run of reads, which yields to other tasks |
 //! | [`transaction`], [`exec`] | the commands after `MULTI`, and `EXEC` |
@@ -17,6 +18,7 @@ mod blocking;
 mod exec;
 pub(super) mod group;
 mod local;
+mod profile;
 pub(super) mod pubsub;
 pub(super) mod reads;
 mod relayed;
