@@ -42,8 +42,10 @@ pub(crate) enum BlockedKeys {
 impl BlockedKeys {
     const MAX_LISTED: usize = 1024;
 
-    pub(super) fn of<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Self {
-        if keys.len() > Self::MAX_LISTED { Self::Any } else { Self::These(keys.map(key_hash).collect()) }
+    pub(super) fn of<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut keys = keys.map(key_hash);
+        let listed = keys.by_ref().take(Self::MAX_LISTED).collect();
+        if keys.next().is_some() { Self::Any } else { Self::These(listed) }
     }
 
     pub(crate) fn contains(&self, key: KeyHash) -> bool {

@@ -29,25 +29,43 @@ impl Blocked {
         loop {
             let key = self.queue.next_key().await;
             self.queue.opened().await;
-            let offers = match self.stock(&key).await {
-                Some(stock) => Some(self.queue.offer(&key, stock)).filter(|offers| !offers.is_empty()),
+            let distant = self.handle.distant();
+            self.queue.set_distant(distant.clone());
+            let Some(stock) = self.stock(&key).await else {
                 // The storage read failed. Offer nothing, and retry after a delay.
-                None => Some(Vec::new()),
+                raft::spawn(Arc::clone(&self).hand_over(key, Vec::new()));
+                continue;
             };
-            match offers {
-                Some(offers) => drop(raft::spawn(Arc::clone(&self).hand_over(key, offers))),
-                None => self.queue.done(key, false),
+            let mut offers = self.queue.offer(&key, stock);
+            for offer in offers.extract_if(.., |offer| offer.node.is_some_and(|node| distant.contains(&node)))
+            {
+                // The key stays open for other clients meanwhile.
+                let (this, key) = (Arc::clone(&self), key.clone());
+                raft::spawn(async move {
+                    this.run_offers(&key, &[offer]).await;
+                    this.queue.changed(&key);
+                });
+            }
+            if offers.is_empty() {
+                self.queue.done(key, false);
+            } else {
+                raft::spawn(Arc::clone(&self).hand_over(key, offers));
             }
         }
     }
 
     /// Lets the selected clients pop from `key`, then queues the key for another check.
     async fn hand_over(self: Arc<Self>, key: DatabaseKey, offers: Vec<Offer>) {
-        let turns = join_all(offers.iter().map(|offer| self.give_turns(&key, offer))).await;
+        self.run_offers(&key, &offers).await;
+        self.queue.done(key, true);
+    }
+
+    async fn run_offers(self: &Arc<Self>, key: &DatabaseKey, offers: &[Offer]) {
+        let turns = join_all(offers.iter().map(|offer| self.give_turns(key, offer))).await;
         let mut has_served = false;
         for (offer, turns) in offers.iter().zip(&turns) {
             has_served |= turns.iter().flatten().any(|turn| matches!(turn, Turn::Served | Turn::Gone));
-            self.queue.settle(&key, offer, turns.as_deref());
+            self.queue.settle(key, offer, turns.as_deref());
             if turns.is_none() {
                 self.try_again_later(offer);
             }
@@ -55,7 +73,6 @@ impl Blocked {
         if !has_served {
             tokio::time::sleep(PAUSE).await;
         }
-        self.queue.done(key, true);
     }
 
     async fn give_turns(self: &Arc<Self>, key: &DatabaseKey, offer: &Offer) -> Option<Vec<Turn>> {

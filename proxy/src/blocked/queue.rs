@@ -57,6 +57,8 @@ struct Inner {
     served: HashSet<DatabaseKey>,
     /// Unresponsive nodes.
     away: HashSet<Option<NodeId>>,
+    /// The nodes of a standby site. Their clients come after all others, and no other client waits for their pops.
+    distant: Vec<NodeId>,
     /// Nodes that have not registered their blocked clients yet, and the deadline for doing so.
     awaited: Option<(HashSet<NodeId>, Instant)>,
 }
@@ -183,6 +185,11 @@ impl Queue {
         }
     }
 
+    /// Notes which nodes are in a standby site.
+    pub(super) fn set_distant(&self, nodes: Vec<NodeId>) {
+        self.inner().distant = nodes;
+    }
+
     /// Offers the available elements of `key` to the oldest blocked clients that can pop them.
     pub(super) fn offer(&self, key: &DatabaseKey, mut stock: AvailableElements) -> Vec<Offer> {
         let mut guard = self.inner();
@@ -190,7 +197,12 @@ impl Queue {
         let Some(waiting) = inner.by_key.get(key) else { return Vec::new() };
         let mut offers: Vec<Offer> = Vec::new();
         let mut offered = 0;
-        for ((_, id @ (node, number)), wanted) in waiting {
+        let of_site = |is_distant: bool| {
+            let distant = &inner.distant;
+            waiting.iter().filter(move |((_, id), _)| is_among(distant, id) == is_distant)
+        };
+        let standby = (!inner.distant.is_empty()).then(|| of_site(true)).into_iter().flatten();
+        for ((_, id @ (node, number)), wanted) in of_site(false).chain(standby) {
             if offered == MAX_OFFERS {
                 break;
             }
@@ -221,7 +233,9 @@ impl Queue {
             return claimed;
         };
         for ((_, id @ (node, number)), wanted) in waiting {
-            let Some(queued) = inner.waiters.get_mut(id) else { continue };
+            let Some(queued) = inner.waiters.get_mut(id).filter(|_| !is_among(&inner.distant, id)) else {
+                continue;
+            };
             // A later client must not pop an existing element that is already offered to this one.
             let is_taking = queued.is_offered && !queued.is_claimed;
             if claimed.len() == count || node.is_some() || is_taking {
@@ -265,9 +279,11 @@ impl Queue {
         self.looked.notify_waiters();
     }
 
-    /// The keys on which clients are blocked.
+    /// The keys on which clients of the active site are blocked.
     pub(super) fn awaited(&self) -> BlockedKeys {
-        BlockedKeys::of(self.inner().by_key.keys().map(|key| &key.key[..]))
+        let inner = self.inner();
+        let keys = inner.by_key.keys().filter(|key| inner.distant.is_empty() || inner.oldest(key).is_some());
+        BlockedKeys::of(keys.map(|key| &key.key[..]))
     }
 
     /// Returns when no client that was blocked on these keys at `since` is due a turn.
@@ -287,6 +303,10 @@ impl Queue {
             self.changed_all(None);
         }
     }
+}
+
+fn is_among(nodes: &[NodeId], (node, _): &WaiterId) -> bool {
+    node.is_some_and(|node| nodes.contains(&node))
 }
 
 impl Listener for Queue {
@@ -309,7 +329,12 @@ impl Inner {
     fn is_handing_over(&self, keys: &[KeyHash], since: Instant) -> bool {
         let active =
             self.is_ready.iter().chain(&self.served).filter(|key| keys.contains(&key_hash(&key.key)));
-        active.filter_map(|key| self.by_key.get(key)?.keys().next()).any(|(came, _)| *came <= since)
+        active.filter_map(|key| self.oldest(key)).any(|came| came <= since)
+    }
+
+    /// Since when the first client of the active site has been blocked on a key.
+    fn oldest(&self, key: &DatabaseKey) -> Option<Instant> {
+        self.by_key.get(key)?.keys().find(|(_, id)| !is_among(&self.distant, id)).map(|(came, _)| *came)
     }
 
     /// The end of the grace period, while it lasts and some node has not registered.

@@ -273,13 +273,18 @@ impl Leadership {
         nodes.map(|(id, _)| *id).filter(|id| *id != self.id).collect()
     }
 
-    /// The members of the standby sites besides this node's own. No client waits for them.
+    /// The members of the standby sites besides this node's own. No client waits for them. If this node has a site, they
+    /// include the new learners that have not announced theirs.
     pub(crate) fn distant(&self) -> Vec<NodeId> {
         let metrics = self.metrics.borrow();
         let membership = metrics.membership_config.membership();
-        let own = membership.get_node(&self.id).map(|peer| &peer.site);
-        let elsewhere = membership.nodes().filter(|(_, peer)| Some(&peer.site) != own);
-        elsewhere.filter(|(_, peer)| is_standby(membership, &peer.site)).map(|(id, _)| *id).collect()
+        let own = membership.get_node(&self.id).map_or("", |peer| &peer.site);
+        let is_new = |id: NodeId, peer: &Peer| {
+            !own.is_empty() && peer.data.is_none() && membership.voter_ids().all(|voter| voter != id)
+        };
+        let elsewhere = membership.nodes().filter(|(id, peer)| **id != self.id && peer.site != own);
+        let distant = elsewhere.filter(|(id, peer)| is_new(**id, peer) || is_standby(membership, &peer.site));
+        distant.map(|(id, _)| *id).collect()
     }
 
     pub(crate) fn voters(&self) -> Voters {

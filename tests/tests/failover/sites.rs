@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
+use nix::sys::signal::Signal;
 use redis::Commands as _;
 use redis::cluster::ClusterClient;
 use redis::sentinel::{SentinelClient, SentinelServerType};
@@ -13,6 +14,8 @@ use tests::ask::{ask, retry, wait_for};
 use tests::cli::{assert_exits, json, run, succeeded, text};
 use tests::cluster::Cluster;
 use tests::engine::Engine::{self, Embedded};
+use tests::filler::Filler;
+use tests::harness::ground::Disk;
 use tests::ledger::Ledgers;
 use tests::process::hangs;
 use tests::stop_guard::StopGuard;
@@ -200,6 +203,60 @@ fn a_standby_serves_weak_reads_and_its_lag_is_reported() {
     assert!(lag() >= 10.0 && sites(&cluster, 1)[1]["lag_seconds"].as_f64() > Some(5.0));
     cluster.mend_all();
     wait_for("no lag", || lag() == 0.0);
+}
+
+#[test]
+fn a_client_that_is_blocked_in_the_standby_comes_after_those_of_the_active_site() {
+    let cluster = two_sites(Embedded, 1, Duration::ZERO);
+    let [mut far, mut near, mut pusher] = [1, 0, 0].map(|index| cluster.client(index));
+    for (index, waiter) in [(1, &mut far), (0, &mut near)] {
+        waiter.say("BLPOP q 0");
+        let mut other = cluster.client(index);
+        other.await_info("clients", "blocked_clients:1");
+        // A pop after a push waits until the leader knows of this node's blocked clients.
+        other.pipeline(&["RPUSH other a", "LPOP other"]);
+    }
+    assert_eq!(format!("{:?}", pusher.pipeline(&["RPUSH q a", "LPOP q"])), "[:1, null]");
+    assert_eq!(format!("{:?}", near.receive()), "[\"q\", \"a\"]");
+
+    // The pipeline is one commit: it does not stop for a handover.
+    let replies = pusher.pipeline(&["SET first 1", "RPUSH q b", "LPOP q", "SET last 1"]);
+    let revisions = pusher.call(&[b"RAFT.REVISION", b"first", b"last"]);
+    assert_eq!((&*format!("{:?}", replies[2]), revisions.items()[0]), ("\"b\"", revisions.items()[1]));
+
+    pusher.check(&[("RPUSH q c", ":1")]);
+    assert_eq!(format!("{:?}", far.receive()), "[\"q\", \"c\"]");
+}
+
+#[test]
+#[ignore = "make test-all: needs root"]
+fn writes_need_nothing_from_a_slow_stopped_or_full_standby() {
+    let cluster = Cluster::start_first_site(Embedded, 1, Duration::ZERO);
+    let disk = Disk::mount(&cluster.data_dir(1), "256m").unwrap();
+    let (cluster, _disk) = (cluster.with_second_site(), disk);
+    let (mut client, value) = (cluster.client(0), "v".repeat(100_000));
+    let mut write = |fault: &str| {
+        for key in 0..100 {
+            let replies =
+                client.pipeline(&[&format!("SET {key} {value}"), "PUBLISH c m", "RPUSH q a", "LPOP q"]);
+            assert_eq!(format!("{replies:?}"), "[+OK, :0, :1, \"a\"]", "{fault}");
+        }
+        let alarms = cluster.status(0).unwrap().alarms;
+        assert!(alarms.iter().all(|it| it.name != "writes-throttled"), "{fault}: {alarms:?}");
+    };
+    // No write may wait for this link: together they would outlast the test.
+    cluster.link(1).delay(Duration::from_secs(5));
+    write("slow");
+    cluster.link(1).delay(Duration::ZERO);
+    cluster.signal(1, Signal::SIGSTOP);
+    write("stopped");
+    cluster.signal(1, Signal::SIGCONT);
+    cluster.settle();
+    let filler = Filler::start(&cluster.data_dir(1));
+    cluster.wait_for_status(1, "a full disk", |status| status.alarms.iter().any(|it| it.name == "disk-full"));
+    write("full");
+    drop(filler);
+    cluster.assert_equal_when_settled();
 }
 
 #[test]
