@@ -12,7 +12,8 @@ from sandbox import run, wait_for
 
 Json = dict[str, Any]
 
-NODE = "machine"
+NODES = ["machine-0", "machine-1", "machine-2"]
+ZONE = "topology.kubernetes.io/zone"
 _CONTROLLERS = "statefulset,endpointslice,disruption,serviceaccount,garbagecollector,pvc-protection"
 
 
@@ -60,6 +61,8 @@ class ControlPlane:
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",
             "--endpoint-reconciler-type=none",
+            # The default from Kubernetes 1.35.
+            "--feature-gates=PodTopologyLabelsAdmission=true",
             "--service-cluster-ip-range=10.96.0.0/16",
             f"--tls-cert-file={self._certificate}",
             f"--tls-private-key-file={key}",
@@ -71,7 +74,8 @@ class ControlPlane:
         wait_for("the API server", self._is_ready)
         flags = [f"--kubeconfig={config}", f"--controllers={_CONTROLLERS}", "--leader-elect=false", "--secure-port=0"]
         self._start("kube-controller-manager", *flags)
-        self.call("POST", "/api/v1/nodes", {"metadata": {"name": NODE}})
+        for node in NODES:
+            self.call("POST", "/api/v1/nodes", {"metadata": {"name": node, "labels": {ZONE: f"zone-of-{node}"}}})
 
     def _start(self, *command: str) -> None:
         with (self._directory / f"{command[0]}.log").open("wb") as log:

@@ -14,7 +14,7 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 
-from control_plane import NODE, ControlPlane, Json, NotFoundError
+from control_plane import NODES, ControlPlane, Json, NotFoundError
 from sandbox import Container, Names, Network
 
 _TICK = 0.5
@@ -82,6 +82,10 @@ class Pod:
         self._kubelet, self._api, self._spec = kubelet, kubelet.api, manifest["spec"]
         self.name, self.uid = manifest["metadata"]["name"], manifest["metadata"]["uid"]
         self._path, self._projected = f"{kubelet.core}/pods/{self.name}", dict[str, dict[str, str]]()
+        node = NODES[int(self.name.rpartition("-")[2]) % len(NODES)]
+        self._api.call("POST", f"{self._path}/binding", {"metadata": {"name": self.name}, "target": {"name": node}})
+        labels = self._api.call("GET", self._path)["metadata"]["labels"]
+        self._fields = {"metadata.name": self.name} | {f"metadata.labels['{key}']": labels[key] for key in labels}
         self.network = Network()
         self.volumes = {volume["name"]: self._source(volume) for volume in self._spec["volumes"]}
         # In the order in which they start.
@@ -90,7 +94,6 @@ class Pod:
 
     def live(self) -> None:
         try:
-            self._api.call("POST", f"{self._path}/binding", {"metadata": {"name": self.name}, "target": {"name": NODE}})
             self._project()
             for container in self.containers.values():
                 container.start()
@@ -201,7 +204,7 @@ class Pod:
                 if reference["key"] in secret or not reference.get("optional"):
                     env[variable["name"]] = secret[reference["key"]]
             elif source:
-                env[variable["name"]] = {"metadata.name": self.name}[source["fieldRef"]["fieldPath"]]
+                env[variable["name"]] = self._fields[source["fieldRef"]["fieldPath"]]
             else:
                 env[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], variable["value"])
         mounts = []

@@ -128,6 +128,18 @@ class Installed(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn(f"{NAME}-2.", done.stdout)
 
+    def test_each_pod_takes_the_zone_of_its_machine(self) -> None:
+        release = self.prepare("zones")
+        release.install("zoneAware=true", "config.cluster.leader_zone=zone-of-machine-2")
+        release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
+        ids, writer = release.settle(3), self.start_writer()
+        address = release.ready()[0]
+        expected = {ids[f"{NAME}-{ordinal}"]: f"zone-of-machine-{ordinal}" for ordinal in range(3)}
+        wait_for("the zones", lambda: {one["id"]: one["zone"] for one in release.members(address)} == expected)
+        preferred = ids[f"{NAME}-2"]
+        wait_for("the leader", lambda: all(one["node"]["leader"] == preferred for one in release.members(address)))
+        self.finish(writer)
+
     def test_embedded_engine(self) -> None:
         release = self.prepare("embedded")
         notes = release.install("config.limits.max_clients=2000", "config.log.max_file_bytes=20000000")
