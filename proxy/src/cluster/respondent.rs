@@ -41,7 +41,6 @@ use super::adoption::{Adoption, relay};
 use super::content;
 use crate::blocked::Blocked;
 use crate::config::cluster_settings::ClusterSettings;
-use crate::config::comparison;
 use crate::eviction::Eviction;
 use crate::pubsub::{LogLink, PeerSequences, Subscriptions};
 use crate::sharding::common;
@@ -199,7 +198,7 @@ impl Responder {
                 }
                 Common => common::respond(&*self.handle.upgrade()?, &question).await?,
                 PutBack => self.blocked.upgrade()?.take_moved(&question)?,
-                Options => serde_json::to_vec(&comparison::shown(&self.config.load())).ok()?.into(),
+                Options => serde_json::to_vec(&self.settings.upgrade()?.shown()).ok()?.into(),
                 SlowLog => serde_json::to_vec(&self.slow_log.excerpt(self.handle.upgrade()?.status().id))
                     .ok()?
                     .into(),

@@ -1,10 +1,9 @@
 //! The options in which the members differ.
 
 use super::{Condition, kind};
-use crate::config::cluster_settings;
 use crate::config::comparison::{Comparison, Values};
 
-/// Like the [cluster-wide options](cluster_settings::includes), these decide results or safety. They need a restart.
+/// Like the [cluster-wide options](crate::config::agreement), these decide results or safety. They need a restart.
 const FIXED: [&str; 5] = [
     "limits.databases",
     "listen.sentinel_service",
@@ -32,12 +31,14 @@ const NOTABLE: [&str; 14] = [
 ];
 
 pub(super) fn conditions(all: &Comparison) -> impl Iterator<Item = Condition> {
-    all.options.iter().filter(|(_, values)| values.len() > 1).filter_map(|(name, values)| {
-        let is_decisive =
-            FIXED.contains(&&**name) || conf::options::by_name(name).is_some_and(cluster_settings::includes);
+    all.options.iter().filter_map(|(name, effective)| {
+        let own = all.own.get(name).filter(|_| effective.len() == 1 && !all.cluster_wide.contains(name));
+        let values = Some(own.unwrap_or(effective)).filter(|values| values.len() > 1)?;
+        let is_decisive = FIXED.contains(&&**name) || all.own.contains_key(name);
         let kind = if is_decisive { kind::OPTIONS_CONFLICT } else { kind::OPTIONS_DIFFER };
+        let used = own.and(effective.keys().next()).map(|value| format!("; all nodes use {value:?}"));
         (is_decisive || NOTABLE.contains(&&**name))
-            .then(|| kind.with(format!("{name} is {}", describe(values))))
+            .then(|| kind.with(format!("{name} is {}{}", describe(values), used.unwrap_or_default())))
     })
 }
 

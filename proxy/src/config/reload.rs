@@ -8,7 +8,7 @@ use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter::durable_file;
 use arc_swap::ArcSwap;
@@ -22,6 +22,7 @@ use conf::{ClusterConfig, ConfigError, Live, Loaded, lints};
 use tokio::sync::Notify;
 
 use crate::audit::Audit;
+use crate::config::agreement::{self, Settings};
 use crate::config::sources::{SourceError, Sources, read};
 use crate::resources::available_memory::available;
 use crate::resources::caches;
@@ -70,7 +71,9 @@ pub struct Reloader {
     /// The requested configuration and the origin of each value. `live` is updated while this lock is held.
     loaded: Mutex<Loaded>,
     /// The [cluster-wide settings](crate::config::cluster_settings), by option name. Changed while `loaded` is locked.
-    overrides: ArcSwap<Vec<(String, String)>>,
+    overrides: ArcSwap<Settings>,
+    /// The [majority's values](agreement), which `overrides` override in turn. Changed while `loaded` is locked.
+    agreed: ArcSwap<Settings>,
     /// The file descriptor budget, which caps the limits in `live`.
     descriptors: Option<Descriptors>,
     audit: Audit,
@@ -86,6 +89,7 @@ impl Reloader {
             sources,
             loaded: Mutex::new(loaded),
             overrides: ArcSwap::default(),
+            agreed: ArcSwap::default(),
             descriptors: None,
             audit: Audit::default(),
             reloaded: Notify::new(),
@@ -150,7 +154,7 @@ impl Reloader {
     }
 
     /// Replaces the cluster-wide settings.
-    pub(crate) fn override_with(&self, values: Vec<(String, String)>) {
+    pub(crate) fn override_with(&self, values: Settings) {
         if **self.overrides.load() != values {
             tracing::info!(settings = ?values, "cluster-wide settings override this node's configuration");
             let mut loaded = self.lock();
@@ -160,19 +164,28 @@ impl Reloader {
         }
     }
 
-    /// The names of the options that have a cluster-wide setting.
-    pub(crate) fn overridden_options(&self) -> Vec<String> {
-        self.overrides.load().iter().map(|(name, _)| name.clone()).collect()
+    /// Replaces the majority's values.
+    pub(crate) fn agree_on(&self, values: Settings) {
+        if **self.agreed.load() != values {
+            let mut loaded = self.lock();
+            self.agreed.store(values.into());
+            let same = loaded.clone();
+            self.activate(&mut loaded, same);
+        }
     }
 
-    fn overridden(&self, loaded: &Loaded) -> Loaded {
-        let mut loaded = loaded.clone();
-        for (name, value) in self.overrides.load().iter() {
-            if let Some(Err(wanted)) = by_name(name).map(|option| loaded.change(option, value)) {
-                tracing::warn!(name, %wanted, "a cluster-wide setting is ignored");
-            }
-        }
-        loaded
+    pub(crate) fn agreed(&self) -> Arc<Settings> {
+        self.agreed.load_full()
+    }
+
+    /// This node's own values of the options on which the nodes agree.
+    pub(crate) fn own_settings(&self) -> Settings {
+        agreement::decisive(&self.lock().config)
+    }
+
+    /// The names of the options that have a cluster-wide setting.
+    pub(crate) fn overridden_options(&self) -> Vec<String> {
+        self.overrides.load().keys().cloned().collect()
     }
 
     /// The configuration with these values, and a description of the change.
@@ -243,7 +256,7 @@ impl Reloader {
     pub(crate) fn rewrite(&self) -> Result<(), RewriteError> {
         let mut loaded = self.lock();
         let path = self.sources.file.as_ref().ok_or(RewriteError::NoFile)?;
-        let next = self.overridden(&loaded);
+        let next = overridden(&loaded, &self.overrides.load());
         let changed = next.changed();
         if changed.is_empty() {
             return Ok(());
@@ -276,7 +289,7 @@ impl Reloader {
         for finding in findings(&next).iter().filter(|finding| !known.contains(finding)) {
             tracing::warn!("{finding}");
         }
-        let mut config = self.overridden(&next).config;
+        let mut config = overridden(&overridden(&next, &self.agreed.load()), &self.overrides.load()).config;
         let log = &config.log;
         if let Err(wanted) = log_level::set(&log.level) {
             tracing::error!(%wanted, "log.level was not changed");
@@ -296,6 +309,16 @@ impl Reloader {
     fn lock(&self) -> MutexGuard<'_, Loaded> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn overridden(loaded: &Loaded, values: &Settings) -> Loaded {
+    let mut loaded = loaded.clone();
+    for (name, value) in values {
+        if let Some(Err(wanted)) = by_name(name).map(|option| loaded.change(option, value)) {
+            tracing::warn!(name, %wanted, "a cluster-wide setting is ignored");
+        }
+    }
+    loaded
 }
 
 /// All warnings about a configuration. A change logs only the new ones.

@@ -125,7 +125,7 @@ impl Server {
         tasks.spawn(resume(self.shared()));
         tasks.spawn(gate::run(Arc::clone(&shared.adoption), shared.handle.clone()));
         tasks.spawn(Arc::clone(&shared.pubsub.in_log).run());
-        tasks.spawn(Arc::clone(&shared.settings).run());
+        tasks.spawn(crate::config::cluster_settings::run(self.shared()));
         tasks.spawn(Arc::clone(&shared.eviction).run());
         tasks.spawn(sentinel::watch(self.shared()));
         tasks.spawn(shedding::run(self.shared()));

@@ -137,6 +137,8 @@ fn a_node_that_is_full_takes_writes_again_when_enough_is_removed() {
 fn write_rejected_by_one_node_is_applied_on_none() {
     let (mut cluster, other) = (Cluster::prepare(&[Engine::Embedded; 3], &[]), 2);
     cluster.nodes[other].set("limits.max_data_bytes", "1");
+    // From version 8 on, the majority would overrule it.
+    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(7));
     cluster.launch_all();
     let leader = cluster.leader_other_than(other);
     let (mut full, mut free) = (cluster.client(other), cluster.client(leader));

@@ -56,14 +56,34 @@ fn health_reports_options_that_differ() {
     cluster.nodes[2].set("raft.consistency", "eventual");
     cluster.nodes[1].set("cluster.routing", "forward");
     cluster.form();
+    wait_for("the majority's value", || cluster.client(2).ask("RAFT.CONSISTENCY").contains("linearizable"));
     let health = cluster.ctl(0, "health");
-    let conflict = r#"raft.consistency is "eventual" on node 3, but "linearizable" on nodes 1, 2"#;
+    let conflict =
+        r#"is "eventual" on node 3, but "linearizable" on nodes 1, 2; all nodes use "linearizable""#;
     assert!(health.status.code() == Some(2) && text(&health).contains(conflict), "{health:?}");
     cluster.run(0, "CONFIG SET raft.consistency linearizable");
     assert!(succeeded(cluster.ctl(0, "health")).contains("options-differ (info): cluster.routing"));
     cluster.restart(2);
     cluster.connect(2);
     assert!(cluster.client(2).ask("RAFT.CONSISTENCY").contains("linearizable"));
+}
+
+#[test]
+fn a_decisive_option_changes_on_all_nodes_once_a_majority_has_it() {
+    let mut cluster = Cluster::start(&[Embedded; 3]);
+    let has = |cluster: &Cluster, index, value: &str| {
+        cluster.client(index).ask("CONFIG GET maxmemory") == format!("[\"maxmemory\", \"{value}\"]")
+    };
+    for (index, expected) in [(0, "0"), (1, "1073741824")] {
+        cluster.nodes[index].set("limits.max_data_bytes", "1GiB");
+        cluster.restart(index);
+        cluster.connect(index);
+        wait_for(expected, || (0..3).all(|index| has(&cluster, index, expected)));
+    }
+    // The overruled node has the value from its start, also without the others.
+    (0..3).for_each(|index| cluster.stop(index));
+    cluster.launch(2);
+    wait_for("the stored value", || cluster.try_client(2).is_some() && has(&cluster, 2, "1073741824"));
 }
 
 #[test]
