@@ -11,6 +11,9 @@
 //! A pledged member exchanges no votes, entries or content with anyone, and one that has decisions does so only with
 //! peers that have confirmed them. Every majority contains such a member. So from the commit point on, a member that does
 //! not know the decision can neither commit, nor confirm a read, nor pass its content to one that does.
+//!
+//! A member takes no decision or proposal from an earlier [generation](crate::generation), whose entries may not be its own.
+//! The sender's generation follows each message, where the previous release ignores it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -75,15 +78,18 @@ type Reports = BTreeMap<NodeId, Report>;
 impl Voiding {
     /// Handles a peer's request.
     pub(crate) async fn answer(&self, sender: NodeId, body: &[u8]) -> io::Result<Vec<u8>> {
-        Ok(match wire::decode(body).map_err(io::Error::other)? {
+        let (request, generation) = decode(body).map_err(io::Error::other)?;
+        Ok(match request {
             Request::Exchange(report, proposal) => {
-                self.learn(sender, &report).await?;
-                if let Some(proposal) = proposal {
+                self.learn(sender, &report, generation).await?;
+                if let Some(proposal) = proposal.filter(|_| generation >= self.generation()) {
                     self.ledger.update(|state| state.pledge(proposal, self.begun())).await?;
                 }
-                wire::encode(&self.report())
+                wire::encode(&(self.report(), self.generation()))
             }
-            Request::Void { target, force } => wire::encode(&self.coordinate(target, force).await),
+            Request::Void { target, force } => {
+                wire::encode(&(self.coordinate(target, force).await, self.generation()))
+            }
         })
     }
 
@@ -99,7 +105,7 @@ impl Voiding {
             |id: &NodeId| reports.get(id).is_some_and(|report| report.parked == Some(target.index));
         let parked = members.iter().find(|(id, _)| is_parked(id)).ok_or_else(|| not_parked(target.index))?;
         let answer = self.call(parked, &Request::Void { target, force }, 3 * DECISION_TIMEOUT).await;
-        answer.unwrap_or_else(|| Err(ChangeError::GoesOn(UNDECIDED.to_owned())))
+        answer.map_or_else(|| Err(ChangeError::GoesOn(UNDECIDED.to_owned())), |(outcome, _)| outcome)
     }
 
     async fn coordinate(&self, target: VoidTarget, force: bool) -> Result<Voided, ChangeError> {
@@ -182,8 +188,8 @@ impl Voiding {
     }
 
     async fn exchange_with(&self, member: (&NodeId, &Peer), request: &Request) -> Option<(NodeId, Report)> {
-        let report = self.call(member, request, REQUEST_TIMEOUT).await?;
-        let learned = self.learn(*member.0, &report).await;
+        let (report, generation) = self.call(member, request, REQUEST_TIMEOUT).await?;
+        let learned = self.learn(*member.0, &report, generation).await;
         learned
             .inspect_err(|error| tracing::warn!(%error, "cannot record a decision about a voided command"))
             .ok()?;
@@ -195,14 +201,17 @@ impl Voiding {
         (id, peer): (&NodeId, &Peer),
         request: &Request,
         timeout: Duration,
-    ) -> Option<T> {
+    ) -> Option<(T, u64)> {
         let pool = self.peers.at(*id, &peer.raft);
-        wire::decode(&pool.call(path::VOID, wire::encode(request), Instant::now() + timeout).await.ok()?).ok()
+        let body = wire::encode(&(request, self.generation()));
+        decode(&pool.call(path::VOID, body, Instant::now() + timeout).await.ok()?).ok()
     }
 
-    async fn learn(&self, peer: NodeId, report: &Report) -> io::Result<()> {
+    async fn learn(&self, peer: NodeId, report: &Report, generation: u64) -> io::Result<()> {
         let merge = |state: &mut State| {
-            report.voids.iter().for_each(|void| state.adopt(*void, self.begun()));
+            if generation >= self.generation() {
+                report.voids.iter().for_each(|void| state.adopt(*void, self.begun()));
+            }
             if !state.voids.is_empty() && state.voids == report.voids && !report.is_overruled {
                 state.informed.insert(peer);
             }
@@ -241,6 +250,11 @@ impl Voiding {
             parked: self.parked.load().as_ref().map(|parked| parked.suspect.index),
         }
     }
+}
+
+/// A message, and the generation of its sender.
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<(T, u64), wire::Malformed> {
+    wire::decode(body).or_else(|_| Ok((wire::decode(body)?, 0)))
 }
 
 /// Refuses a proposal that would undo an applied command, or may do so without the operator's consent.

@@ -19,11 +19,13 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
+use adapter::Position;
 use arc_swap::ArcSwapOption;
 use conf::Live;
 use tokio::sync::{Mutex, watch};
 
 use self::parking::Parked;
+use crate::generation;
 use crate::identity::Identity;
 use crate::network::peers::Peers;
 use crate::snapshot::files::Files;
@@ -38,6 +40,8 @@ pub(crate) struct Voiding {
     config: Live,
     peers: Peers,
     ledger: Arc<Ledger>,
+    /// That of the storage at startup.
+    first_generation: u64,
     machine: OnceLock<Weak<Machine>>,
     /// The members that the log named at startup.
     known_members: OnceLock<Members>,
@@ -62,13 +66,20 @@ pub(crate) fn open_ledger(data_dir: &Path, applied: u64) -> Result<Arc<Ledger>, 
 }
 
 impl Voiding {
-    pub(crate) fn new(id: NodeId, config: Live, peers: Peers, ledger: Arc<Ledger>) -> Arc<Self> {
+    pub(crate) fn new(
+        id: NodeId,
+        config: Live,
+        peers: Peers,
+        ledger: Arc<Ledger>,
+        position: &Position,
+    ) -> Arc<Self> {
         let (machine, known_members, metrics, parked, quarantining) = Default::default();
         Arc::new(Self {
             id,
             config,
             peers,
             ledger,
+            first_generation: generation::of_position(position),
             machine,
             known_members,
             metrics,
@@ -92,6 +103,12 @@ impl Voiding {
             Some(metrics) => members_of(metrics.borrow().membership_config.membership()),
             None => self.known_members.get().cloned().unwrap_or_default(),
         }
+    }
+
+    /// The newest generation of which this node has applied an entry.
+    fn generation(&self) -> u64 {
+        let now = self.machine().map(|machine| generation::of_position(&machine.adapter.applied().position));
+        self.first_generation.max(now.unwrap_or(0))
     }
 
     /// The last entry in the storage or the newest snapshot. Entries that a quarantine has skipped do not count.

@@ -312,3 +312,29 @@ fn a_standalone_node_ends_an_endless_loop_and_restarts_without_it() {
     node.wait();
     node.client().check(&[("EXISTS kept", ":1"), ("EXISTS before hidden-key after", ":0")]);
 }
+
+#[test]
+#[ignore = "make test-all: slow"]
+fn a_command_that_a_replaced_site_voids_does_not_reach_the_new_one() {
+    let mut cluster = Cluster::start_first_site(Engine::Embedded, 1, Duration::ZERO);
+    cluster.nodes[0].environment.push(("PLANT_FAULTS".to_owned(), "1".to_owned()));
+    cluster.restart(0);
+    let mut cluster = cluster.with_second_site();
+    cluster.settle();
+    cluster.separate_sites();
+    json(cluster.ctl(1, "site takeover b --yes --json"));
+    (0..100).for_each(|_| cluster.run(1, "INCR n"));
+    plant(&mut cluster.connect(0), words("SET hidden-key fault:abort"));
+    supervise(&mut cluster, "the old site to park", |cluster, _| cluster.log(0).contains(PARKED));
+    wait_for("the alarm", || alarm(&cluster, 0).is_some());
+    let alarm = alarm(&cluster, 0).unwrap();
+    let position = alarm.split_once(" command ").unwrap().1.split(' ').next().unwrap();
+    json(cluster.ctl(0, &format!("void {position} --force --json")));
+
+    cluster.mend_all();
+    cluster.wait_for_status(0, "the fence", |status| status.alarms.iter().any(|it| it.name == "fenced"));
+    // The old site repeats its decision four times a second.
+    sleep(Duration::from_secs(2));
+    cluster.client(1).check(&[("INCR n", ":101")]);
+    assert!(!cluster.log(1).contains("a command is voided"));
+}

@@ -62,7 +62,7 @@ impl Member {
             elections.fence();
         }
         let server = Server::new(credentials, MAX_BODY_BYTES, Arc::clone(&elections));
-        let voiding = Voiding::new(id, live.clone(), peers.clone(), ledger);
+        let voiding = Voiding::new(id, live.clone(), peers.clone(), ledger, &adapter.applied().position);
         server.serve_voiding(Arc::clone(&voiding));
         publish(Arc::downgrade(&voiding));
         let listening_at = listener.local_addr().ok();
