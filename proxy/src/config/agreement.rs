@@ -42,10 +42,8 @@ pub(super) async fn reconcile(shared: &Shared) {
     let agreed = shared.reloader.agreed();
     let mut open = shared.reloader.own_settings();
     open.retain(|name, own| agreed.get(name) != Some(own));
-    let is_ready = || {
-        let may_write = shared.has_version(WITH_SITES) && shared.adoption.gate.is_open();
-        may_write && shared.is_clustered() && shared.handle.proxies().has_majority()
-    };
+    let is_ready =
+        || shared.has_version(WITH_SITES) && shared.is_clustered() && shared.handle.proxies().has_majority();
     if open.is_empty() || !is_ready() {
         return;
     }

@@ -83,7 +83,7 @@ fn a_decisive_option_changes_on_all_nodes_once_a_majority_has_it() {
     // The overruled node has the value from its start, also without the others.
     (0..3).for_each(|index| cluster.stop(index));
     cluster.launch(2);
-    wait_for("the stored value", || cluster.try_client(2).is_some() && has(&cluster, 2, "1073741824"));
+    wait_for("the stored value", || cluster.status(2).is_some() && has(&cluster, 2, "1073741824"));
 }
 
 #[test]
