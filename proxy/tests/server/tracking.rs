@@ -37,8 +37,7 @@ async fn an_invalidation_follows_the_reply_with_the_old_value() {
     let server = TestServer::start().await;
     let mut client = tracking(&server).await;
     written_elsewhere(&server, "old").await;
-    overtaken(&server, &mut client, "GET k\r\nCLIENT NO-TOUCH OFF\r\nSET x 1\r\nCLIENT NO-TOUCH OFF\r\n")
-        .await;
+    overtaken(&server, &mut client, "GET k\r\nCONFIG RESETSTAT\r\nSET x 1\r\nCONFIG RESETSTAT\r\n").await;
     client.expect(format!("$3\r\nold\r\n+OK\r\n+OK\r\n{TOLD}+OK\r\n")).await;
     // A command between the logged replies delivers no invalidation.
     let replies = format!("+OK\r\n+PONG\r\n$3\r\nnew\r\n+OK\r\n{TOLD}");
