@@ -82,8 +82,8 @@ class Pod:
         self._kubelet, self._api, self._spec = kubelet, kubelet.api, manifest["spec"]
         self.name, self.uid = manifest["metadata"]["name"], manifest["metadata"]["uid"]
         self._path, self._projected = f"{kubelet.core}/pods/{self.name}", dict[str, dict[str, str]]()
-        node = NODES[int(self.name.rpartition("-")[2]) % len(NODES)]
-        self._api.call("POST", f"{self._path}/binding", {"metadata": {"name": self.name}, "target": {"name": node}})
+        node = {"kind": "Node", "name": NODES[int(self.name.rpartition("-")[2]) % len(NODES)]}
+        self._api.call("POST", f"{self._path}/binding", {"metadata": {"name": self.name}, "target": node})
         labels = self._api.call("GET", self._path)["metadata"]["labels"]
         self._fields = {"metadata.name": self.name} | {f"metadata.labels['{key}']": labels[key] for key in labels}
         self.network = Network()
