@@ -92,11 +92,20 @@ impl Reply {
     }
 
     /// About how many bytes it takes, on the wire and in memory; never less than on the wire.
+    #[inline]
     pub fn size(&self) -> usize {
         match self {
             Self::Bulk(bytes) | Self::Verbatim(bytes) | Self::BigNumber(bytes) | Self::Decimal(bytes) => {
                 bytes.len() + 16
             }
+            _ => self.size_of_other(),
+        }
+    }
+
+    /// Apart from `size`, so that the strings of an array need no call.
+    #[inline(never)]
+    fn size_of_other(&self) -> usize {
+        match self {
             Self::Status(text) | Self::Error(text) => text.len() + 3,
             Self::Array(items) | Self::Set(items) | Self::Push(items) => {
                 items.iter().map(Self::size).fold(16, usize::saturating_add)

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use adapter::error::Outcome;
 use adapter::shard::Ownership;
 use adapter::{Reply, Spec};
-use conf::FailureReplies;
+use conf::{FailureReplies, Routing};
 use raft::handle::Lead;
 
 use super::closed::Closed;
@@ -34,6 +34,10 @@ pub(crate) struct Caller {
     pub(crate) account: Arc<Account>,
     /// The shard's record when the pipeline began, or last waited. It is only a hint.
     pub(super) ownership: Option<Arc<Ownership>>,
+    /// `cluster.routing` at the same time.
+    pub(super) routing: Routing,
+    /// The cluster was finalized when the pipeline began, so no command is too new for it.
+    pub(super) has_newest_version: bool,
     /// Until when the commands of this pipeline wait for a move, once one has had to.
     pub(super) held_until: Option<tokio::time::Instant>,
     /// The client's certificate, if it has one, was checked.
@@ -63,6 +67,8 @@ impl Caller {
             session,
             account,
             ownership: None,
+            routing: Routing::Auto,
+            has_newest_version: false,
             held_until: None,
             has_shown_certificate: false,
             came_to_leader,

@@ -52,7 +52,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut args: Vec<&[u8]> = Vec::with_capacity(8);
         let mut group = Group::new(requests);
         self.store.forget_write();
-        self.caller.refresh_ownership();
+        self.caller.refresh_routing();
+        self.caller.has_newest_version = self.caller.shared.has_version(raft::version::CURRENT);
         self.fed.begin_pipeline();
         for index in first..requests.len() {
             args.clear();
@@ -121,7 +122,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.run_group(group).await?;
             Box::pin(paused::wait(&mut self.caller, &mut self.socket, &found, args)).await?;
         }
-        if let Err(stop) = admission::check_version(&self.caller, found.spec, args).await {
+        if !self.caller.has_newest_version
+            && let Err(stop) = admission::check_version(&self.caller, found.spec, args).await
+        {
             return Ok(Some(Err(stop)));
         }
         if !self.caller.shared.adoption.gate.is_open() && Box::pin(self.relay(group, found, args)).await? {

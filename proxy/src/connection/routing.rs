@@ -26,8 +26,9 @@ const UNCLAIMED: Reply = Reply::error(
 );
 
 impl Caller {
-    pub(super) fn refresh_ownership(&mut self) {
+    pub(super) fn refresh_routing(&mut self) {
         self.ownership = sharding::ownership(&self.shared);
+        self.routing = self.shared.config.load().cluster.routing;
     }
 
     /// Until when this pipeline may wait for moves.
@@ -75,7 +76,7 @@ pub(super) async fn hold(caller: &mut Caller, spec: &Spec, args: &[&[u8]]) -> Ou
         let _ = timeout_at(deadline, caller.shared.handle.read_barrier(Consistency::Linearizable, 0)).await;
     }
     loop {
-        caller.refresh_ownership();
+        caller.refresh_routing();
         let entered = caller.ownership.as_ref().map_or(Ok(()), |record| enter(record, spec, args));
         if !entered.is_err_and(|stop| is_moving(&stop)) || !may_be_held(caller, spec, args) {
             return Ok(());
@@ -101,7 +102,7 @@ pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<R
     if let Some(refusal) = caller.ownership.as_ref().and_then(|record| refusal(caller, record, spec, args)) {
         return Some(refusal);
     }
-    let applies = match caller.shared.config.load().cluster.routing {
+    let applies = match caller.routing {
         Routing::Forward => false,
         Routing::Redirect => !caller.session.is_in_process,
         Routing::Auto => caller.session.cluster_aware,

@@ -40,7 +40,14 @@ impl Protocol {
 }
 
 /// Appends a reply to the output.
+#[inline]
 pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Output) {
+    if let Reply::Bulk(bytes) = reply { bulk(bytes, out) } else { encode_any(reply, protocol, out) }
+}
+
+/// Apart from `encode`, so that the strings of an array do not pay for its large frame.
+#[inline(never)]
+fn encode_any(reply: &Reply, protocol: Protocol, out: &mut Output) {
     let resp3 = protocol == Protocol::Resp3;
     match reply {
         Reply::Status(Cow::Borrowed("OK")) => out.open().put_slice(b"+OK\r\n"),

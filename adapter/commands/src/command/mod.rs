@@ -131,22 +131,29 @@ pub(crate) static GROUPS: &[&[Spec]] = &[
     shard::COMMANDS,
 ];
 
-static BY_NAME: LazyLock<HashMap<Name<'static>, &'static Spec, BytesHash>> =
-    LazyLock::new(|| all().map(|spec| (Name(spec.name.as_bytes()), spec)).collect());
+static BY_NAME: LazyLock<HashMap<Name, &'static Spec, BytesHash>> =
+    LazyLock::new(|| all().filter_map(|spec| Some((Name::of(spec.name.as_bytes())?, spec))).collect());
 
-/// A command's name, in any case.
-#[derive(Eq)]
-struct Name<'a>(&'a [u8]);
+/// A command's name in lower case. Its fixed size lets it be converted, hashed and compared in a few wide steps.
+#[derive(PartialEq, Eq)]
+struct Name {
+    padded: [u8; MAX_NAME_LEN],
+    len: usize,
+}
 
-impl PartialEq for Name<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.eq_ignore_ascii_case(other.0)
+impl Name {
+    fn of(given: &[u8]) -> Option<Self> {
+        let mut padded = [0; MAX_NAME_LEN];
+        padded.get_mut(..given.len())?.copy_from_slice(given);
+        padded.make_ascii_lowercase();
+        Some(Self { padded, len: given.len() })
     }
 }
 
-impl Hash for Name<'_> {
+impl Hash for Name {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.0.iter().fold(0, |sum: u64, byte| sum.rotate_left(7) ^ u64::from(byte | 0x20)));
+        let words = self.padded.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+        state.write_u64(words.fold(0, |sum, word| sum.rotate_left(7) ^ word));
     }
 }
 
@@ -173,10 +180,7 @@ fn is_own(spec: &Spec) -> bool {
 
 /// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    if name.len() > MAX_NAME_LEN {
-        return None;
-    }
-    BY_NAME.get(&Name(name)).copied()
+    BY_NAME.get(&Name::of(name)?).copied()
 }
 
 /// A command, with its parent if it is a subcommand.

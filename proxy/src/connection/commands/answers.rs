@@ -6,7 +6,7 @@ use adapter::Reply;
 use adapter::command::is_declined;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::group::{Call, Group, Step, Task};
+use super::group::{Call, Group, MAX_RESERVED_STEPS, Step, Task};
 use crate::blocked::Pop;
 use crate::clients::LARGE;
 use crate::connection::Connection;
@@ -243,11 +243,11 @@ fn take_alike<T>(
     later: &mut Steps,
     alike: impl Fn(&Task) -> Option<T>,
 ) -> Vec<T> {
-    let is_alike = |step: &&Step| step.is_answered == is_answered && alike(&step.task).is_some();
-    let count = later.as_slice().iter().take_while(is_alike).count();
-    let mut all = Vec::with_capacity(1 + count);
+    let mut all = Vec::with_capacity(1 + later.len().min(MAX_RESERVED_STEPS));
     all.push(first);
-    all.extend(later.take(count).filter_map(|step| alike(&step.task)));
+    let steps = later.as_slice().iter().take_while(|step| step.is_answered == is_answered);
+    all.extend(steps.map_while(|step| alike(&step.task)));
+    later.take(all.len() - 1).for_each(drop);
     all
 }
 

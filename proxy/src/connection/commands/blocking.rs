@@ -212,7 +212,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.socket.reservation = answer.reservation;
                 return Ok(Some(answer.reply));
             }
-            self.caller.refresh_ownership();
+            self.caller.refresh_routing();
             if let Some(moved) = redirect(&self.caller, found.spec, args)
                 && waiting.give_up()
             {
@@ -293,7 +293,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if let Some(answer) = waiting.answer() {
                 return Ok(answer.reply);
             }
-            self.caller.refresh_ownership();
+            self.caller.refresh_routing();
             if let Some(moved) = redirect(&self.caller, found.spec, args) {
                 return Ok(moved);
             }

@@ -31,7 +31,7 @@ const ENTRY_BYTES: usize = 1024 * 1024;
 
 /// A group starts with room for its whole pipeline, up to these sizes.
 const MAX_RESERVED_BYTES: usize = 16 * 1024;
-const MAX_RESERVED_STEPS: usize = 128;
+pub(super) const MAX_RESERVED_STEPS: usize = 128;
 /// Room for the limits, which the log has in addition to a request.
 const SLACK_BYTES: usize = 64;
 

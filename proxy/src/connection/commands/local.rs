@@ -152,6 +152,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let began = Instant::now();
         let answer = local_commands::run(&mut caller.context(), found, args).await;
         let answer = answer.unwrap_or_else(|stop| Some(Reply::from(stop)));
+        // It may have changed the configuration.
+        caller.refresh_routing();
         let took = began.elapsed();
         answer.iter().for_each(|reply| caller.count_failure(found, reply));
         counts.end_group(caller, took);

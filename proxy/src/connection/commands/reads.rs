@@ -105,6 +105,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
         let mut slice = TimeSlice::begin(&shared.slices).await;
+        let mut args: Vec<&[u8]> = Vec::with_capacity(8);
         for (position, call) in calls.iter().enumerate() {
             slice.count_read().await;
             let (later, now_ms) =
@@ -112,7 +113,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let ran = match if let Some(begun) = &mut begun { begun.next().await } else { None } {
                 Some(ran) => ran,
                 None => {
-                    self.caller.account.empty().run(self.read_ahead(*call, later, requests, now_ms)).await
+                    args.clear();
+                    args.extend(requests.args_from(call.request, call.before));
+                    self.caller
+                        .account
+                        .empty()
+                        .run(self.read_ahead(call, &args, later, requests, now_ms))
+                        .await
                 }
             };
             let (mut outcome, mut reservation) = match ran {
@@ -194,7 +201,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Some(refused) => self.wait_for_reservation(refused).await?,
                 None => self.caller.account.empty(),
             };
-            match reservation.run(self.read_ahead(call, &[], requests, now_ms)).await {
+            match reservation
+                .run(self.read_ahead(&call, &call.borrowed_args(requests), &[], requests, now_ms))
+                .await
+            {
                 Ok(ran) => return Ok(ran),
                 Err(again) => refused = Some(again),
             }
@@ -204,7 +214,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// If the read has to wait for the disk, the data of the `later` ones is loaded meanwhile.
     async fn read_ahead(
         &self,
-        call: ReadCall,
+        call: &ReadCall,
+        args: &[&[u8]],
         later: &[ReadCall],
         requests: &Requests,
         now_ms: u64,
@@ -212,12 +223,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (adapter, database) = (self.caller.shared.handle.adapter(), call.database);
         let user = &self.caller.session.user;
         if !call.finds_own_keys
-            && let Some(outcome) = adapter.read_now(database, &call.borrowed_args(requests), now_ms)
+            && let Some(outcome) = adapter.read_now(database, args, now_ms)
         {
             return outcome;
         }
         if !later.is_empty() && adapter.has_slow_disk() {
-            let calls = std::iter::once(&call).chain(later).take(READS_AT_ONCE);
+            let calls = std::iter::once(call).chain(later).take(READS_AT_ONCE);
             let calls =
                 Vec::from_iter(calls.map(|call| adapter::ReadCall {
                     database: call.database,

@@ -140,10 +140,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         if is_failure(reply) && caller.shared.config.load().listen.close_on_failure {
             return Err(Closed::Failed);
         }
-        let most = caller.shared.config.load().limits.reply_buffer_bytes;
         let mut is_slow_to_encode = false;
         if !matches!(reply, Reply::Status(_) | Reply::Integer(_) | Reply::Null) {
-            let size = reply.size();
+            let (size, most) = (reply.size(), caller.shared.config.load().limits.reply_buffer_bytes);
             is_slow_to_encode = size > SLOW_REPLY_BYTES && !matches!(reply, Reply::Bulk(_));
             if size > most {
                 return Err(Closed::LargeReply(size));

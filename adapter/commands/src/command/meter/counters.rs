@@ -42,8 +42,8 @@ pub(super) struct Written {
     pub(super) collections: u64,
     /// Those of them in the entry that `collections` leaves out.
     pub(super) earlier_collections: u64,
-    /// The size that each large row has been charged for, by the hash of its name.
-    rows: BTreeMap<u64, u64>,
+    /// The size that each large row has been charged for, by the hash of its name. Even an empty map is slow to drop.
+    rows: Option<BTreeMap<u64, u64>>,
     /// A database was flushed, after which a storage may be unable to spill.
     pub(super) has_flushed: bool,
 }
@@ -66,18 +66,18 @@ impl Written {
         if size < MIN_TRACKED_ROW || self.total <= UNTRACKED_BYTES {
             return size;
         }
-        let charged = self.rows.entry(row()).or_default();
+        let charged = self.rows.get_or_insert_default().entry(row()).or_default();
         size.saturating_sub(std::mem::replace(charged, size.max(*charged)))
     }
 
     /// The size that a row has been charged for.
     pub(super) fn charged(&self, row: u64) -> u64 {
-        self.rows.get(&row).copied().unwrap_or(0)
+        self.rows.as_ref().and_then(|rows| rows.get(&row)).copied().unwrap_or(0)
     }
 
     /// Forgets the rows, because their names may now denote others.
     pub(super) fn forget_rows(&mut self) {
-        self.rows.clear();
+        self.rows = None;
     }
 }
 

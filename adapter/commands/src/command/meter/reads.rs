@@ -60,7 +60,8 @@ impl<'m, K: Deref<Target: Keyspace>> Limited<'m, K> {
     }
 
     pub(super) fn found(&self, value: Option<Bytes>) -> Outcome<Option<Bytes>> {
-        value.map(|value| self.value(value.len()).map(|()| value)).transpose()
+        value.as_ref().map_or(Ok(()), |value| self.value(value.len()))?;
+        Ok(value)
     }
 
     /// Charges an element that consists of `values` strings, before the visitor sees it.

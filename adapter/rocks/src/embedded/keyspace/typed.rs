@@ -9,16 +9,20 @@ use adapter_api::keyspace::following::ReplayClock;
 use adapter_api::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point, gather};
 use adapter_api::name_index::CommitCount;
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::embedded::db::names::{Name, name_of, split_name};
 use crate::embedded::db::schema::{
-    self, Family, Record, meta_key, place_key, place_range, split_place_key, version_range,
+    self, Family, KeyBuf, Record, meta_key, place_key, place_range, split_place_key, version_range,
 };
 use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::spans::{Span, Spans};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
+
+/// Reading a value up to this size allocates only its reply.
+const SHORT_VALUE_BYTES: usize = 128;
 
 /// The maximum number of expired keys that one command reports. A scan of a large keyspace can find many.
 const MAX_EXPIRED: usize = 1024;
@@ -53,9 +57,9 @@ pub(crate) struct TypedKeyspace<S> {
 #[derive(Default)]
 struct LastRecord {
     known: bool,
-    key: Vec<u8>,
+    key: KeyBuf,
     record: Option<Record>,
-    value: Vec<u8>,
+    value: SmallVec<u8, SHORT_VALUE_BYTES>,
     /// The pointer, if the value is remote.
     pointer: Option<ValuePointer>,
     /// The body, if the record is packed. It is shared with scans, whose visitors may read other keys.
@@ -80,7 +84,7 @@ impl LastRecord {
     /// The value, pointer or packed body that follows the record.
     fn value(&self) -> Value<'_> {
         let body = self.body.as_deref().filter(|_| self.record.is_some_and(|record| record.is_packed));
-        self.pointer.map_or(Value::Inline(body.unwrap_or(&self.value)), Value::Remote)
+        self.pointer.map_or(Value::Inline(body.map_or(&self.value[..], Vec::as_slice)), Value::Remote)
     }
 
     fn forget(&mut self) {
@@ -179,7 +183,7 @@ impl<S> TypedKeyspace<S> {
     /// The record of a key if it is the one that was read last.
     pub(crate) fn last_record(&self, key: &[u8]) -> Option<Option<Record>> {
         let last = self.last.borrow();
-        (last.known && last.key == key).then_some(last.record)
+        (last.known && *last.key == *key).then_some(last.record)
     }
 
     /// Decodes a stored record and caches it as the last record.
@@ -227,7 +231,7 @@ impl<S: Reader> TypedKeyspace<S> {
     pub(super) fn remember(&self, key: &[u8]) -> Outcome<Option<Record>> {
         let mut last = self.last.borrow_mut();
         let last = &mut *last;
-        if last.known && last.key == key {
+        if last.known && *last.key == *key {
             return Ok(last.record);
         }
         last.forget();
@@ -247,7 +251,7 @@ impl<S: Reader> TypedKeyspace<S> {
         self.remember(key)?;
         let pointer = self.last.borrow().pointer;
         match pointer {
-            None => Ok(self.last.borrow().value.clone()),
+            None => Ok(self.last.borrow().value.to_vec()),
             Some(pointer) => self.remote_value(key, Part::String, pointer).map(Into::into),
         }
     }
