@@ -75,7 +75,7 @@ impl LastRecord {
                 Some(reused) => body.clone_into(reused),
                 None => self.body = Some(Rc::new(body.to_vec())),
             },
-            Value::Inline(inline) => self.value.extend_from_slice(inline),
+            Value::Inline(inline) => self.value.extend_from_slice_copy(inline),
             Value::Remote(found) => self.pointer = Some(found),
         }
         Ok(record)
@@ -96,7 +96,7 @@ impl LastRecord {
     fn is_of(&mut self, key: &[u8], record: Option<Record>) {
         self.record = record;
         self.key.clear();
-        self.key.extend_from_slice(key);
+        self.key.extend_from_slice_copy(key);
         self.known = true;
     }
 }
