@@ -396,6 +396,10 @@ impl Adapter for Guarded {
         self.storage.preload(calls).await;
     }
 
+    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
+        self.storage.prefetch_keys(keys);
+    }
+
     async fn compact(&self) -> Result<(), String> {
         self.storage.compact().await
     }

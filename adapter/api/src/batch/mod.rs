@@ -367,6 +367,7 @@ fn put_header(raw: &mut BytesMut, form: u8, now_ms: u64, seed: u64, count: u32) 
 }
 
 /// A reader of a batch's commands. Not an iterator, so that one `args` vector serves all of them.
+#[derive(Clone)]
 pub struct Commands<'a> {
     rest: &'a [u8],
     left: u32,

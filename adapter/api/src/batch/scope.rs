@@ -54,7 +54,7 @@ impl Scope {
 }
 
 /// The scope that a reader of commands is in.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Current {
     scope: Option<Scope>,
     count: u32,

@@ -232,6 +232,8 @@ pub const CLOCK_OFFSET: &[u8] = b"clock offset";
 
 /// The longest string, key, field, member or element, bytes.
 pub const MAX_STRING: u64 = 512 * 1024 * 1024;
+/// The keys of one [`Keyspace::prefetch_keys`]. More would leave the CPU caches before they are used.
+pub const PREFETCH_KEYS: usize = 32;
 /// The first byte of the names of a stream's entries.
 pub const STREAM_ENTRY: u8 = 1;
 /// Greater than all names of a stream's records.
@@ -351,6 +353,8 @@ pub trait Keyspace {
     fn fetch_all(&self, _key: &[u8]) -> Outcome<()> {
         Ok(())
     }
+    /// Hints that these keys, each with its database, are about to be used, so that their CPU cache misses can overlap.
+    fn prefetch_keys(&self, _keys: &mut dyn Iterator<Item = (u8, &[u8])>) {}
     /// Whether existing data is being imported (`adoption`), during which client commands
     /// are rejected. Checked before every command.
     fn is_loading(&self) -> Outcome<bool>;

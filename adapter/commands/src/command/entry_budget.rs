@@ -14,7 +14,7 @@ use adapter_api::shard::is_moving;
 use adapter_api::usage::{self, Usage};
 use adapter_api::{Reply, version};
 
-use super::meter::{Budget, Metering, ReplyBudget, disk};
+use super::meter::{Budget, Metering, ReplyBudget, Written, disk};
 use super::{Handler, ReadBudget, Spec, attribution, blocking, legacy, resolve, scripting};
 
 /// The reply to a deferred command. No command or script can return it.
@@ -105,8 +105,8 @@ pub(super) struct EntryBudget {
     optional: ReadBudget,
     /// It can affect what is written, so it must be independent of the reads that only some nodes run.
     required: ReadBudget,
-    /// The budget of the last command or transaction that had one, once its usage has been added.
-    ended: Option<Budget>,
+    /// What the ended commands and transactions have rewritten. That takes its memory only once in an entry.
+    written: Written,
     used: Usage,
     /// The replies of the pipeline's commands before the running one.
     replies: ReplyBudget,
@@ -220,7 +220,7 @@ impl EntryBudget {
         }
         let shortage = self.required.metered.as_ref()?.replies.shortage().filter(|_| !self.is_deferring);
         self.is_deferring |= shortage.is_some();
-        Some(Reply::Push(vec![shortage.map(Reply::count).or(error.map(Reply::from))?]))
+        shortage.map(Reply::count).or(error.map(Reply::from)).map(|refusal| Reply::Push(vec![refusal]))
     }
 
     /// Whether a command of this kind must wait for another entry.
@@ -233,21 +233,23 @@ impl EntryBudget {
 
     fn begin_unit(&mut self, limits: Usage, is_transaction: bool) {
         self.disk_limit = self.disk_limit.min(limits.disk);
-        let ended = self.ended.take().filter(|_| !legacy::has_free_rewrites(self.version));
-        let mut budget = ended.map_or_else(|| Budget::new(limits), |ended| ended.next(limits));
+        let budget = self.required.metered.insert(Budget::new(limits));
         budget.replies = self.replies;
-        let is_whole = is_transaction && !legacy::refuses_single_commands(self.version);
-        self.required.metered = Some(if is_whole { budget.for_transaction() } else { budget });
+        budget.is_transaction = is_transaction && !legacy::refuses_single_commands(self.version);
+        if !legacy::has_free_rewrites(self.version) {
+            budget.swap_written(&mut self.written);
+        }
     }
 
     /// Adds the usage of the last command or transaction.
     #[inline]
     fn end_unit(&mut self) {
-        if let Some(budget) = &self.required.metered {
+        if let Some(budget) = &mut self.required.metered {
             self.used = self.used.saturating_add(budget.used());
             self.has_flushed |= budget.has_flushed();
             self.replies = budget.replies;
-            self.ended = self.required.metered.take();
+            budget.swap_written(&mut self.written);
+            self.required.metered = None;
         }
     }
 

@@ -5,11 +5,11 @@
 //! nodes end with the same data.
 
 use adapter_api::Reply;
-use adapter_api::batch::Batch;
+use adapter_api::batch::{Batch, Commands};
 use adapter_api::delays::{self, Cause, Stopwatch};
 use adapter_api::effect_hash::{BatchHash, Hashed};
 use adapter_api::error::{Stop, StorageError, storage_error};
-use adapter_api::keyspace::{KeyspaceMut, Order};
+use adapter_api::keyspace::{KeyspaceMut, Order, PREFETCH_KEYS};
 
 use super::effects::recorded;
 use super::entry_budget::{DEFERRED, EntryBudget, Turn};
@@ -74,6 +74,9 @@ fn run_commands(
         }
         adapter_api::failpoint::command(&args);
         let seed = SeededRng::call_seed(batch.seed(), number);
+        if (number as usize).is_multiple_of(PREFETCH_KEYS) && number + 1 < batch.count() {
+            keyspace.prefetch_keys(&mut likely_keys(commands.clone()).take(PREFETCH_KEYS).flatten());
+        }
         number += 1;
         let spec = resolve(&args);
         transaction.advance(keyspace, &commands, replies.len());
@@ -121,6 +124,19 @@ fn run_commands(
         hashes.extend(hash);
     }
     Ok(replies)
+}
+
+/// The database and the usual first key of each command. It looks no command up, and stops at a malformed one.
+fn likely_keys(mut commands: Commands<'_>) -> impl Iterator<Item = Option<(u8, &[u8])>> {
+    let mut args = Vec::new();
+    std::iter::from_fn(move || {
+        commands.next_into(&mut args).ok().filter(|is_read| *is_read)?;
+        let args = attribution::called(&args);
+        let called = scripting::called(args);
+        // A script and the number of its keys precede them.
+        let key = called.get(if called.len() < args.len() { 3 } else { 1 });
+        Some(key.map(|key| (commands.database().unwrap_or(0), *key)))
+    })
 }
 
 /// The command that the client has called, inside the internal ones that wrap it: its name and arguments.

@@ -131,29 +131,33 @@ pub(crate) static GROUPS: &[&[Spec]] = &[
     shard::COMMANDS,
 ];
 
-static BY_NAME: LazyLock<HashMap<Name, &'static Spec, BytesHash>> =
-    LazyLock::new(|| all().filter_map(|spec| Some((Name::of(spec.name.as_bytes())?, spec))).collect());
+static BY_NAME: LazyLock<HashMap<Name<'static>, &'static Spec, BytesHash>> =
+    LazyLock::new(|| all().map(|spec| (Name::of(spec.name.as_bytes()), spec)).collect());
 
-/// A command's name in lower case. Its fixed size lets it be converted, hashed and compared in a few wide steps.
-#[derive(PartialEq, Eq)]
-struct Name {
-    padded: [u8; MAX_NAME_LEN],
-    len: usize,
+/// A command's name, in any case.
+#[derive(Eq)]
+struct Name<'a> {
+    given: &'a [u8],
+    /// The last eight bytes in lower case. Most names are no longer, so they compare in a register.
+    end: u64,
 }
 
-impl Name {
-    fn of(given: &[u8]) -> Option<Self> {
-        let mut padded = [0; MAX_NAME_LEN];
-        padded.get_mut(..given.len())?.copy_from_slice(given);
-        padded.make_ascii_lowercase();
-        Some(Self { padded, len: given.len() })
+impl<'a> Name<'a> {
+    fn of(given: &'a [u8]) -> Self {
+        Self { given, end: given.iter().fold(0, |end, byte| end << 8 | u64::from(byte.to_ascii_lowercase())) }
     }
 }
 
-impl Hash for Name {
+impl PartialEq for Name<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        (self.end, self.given.len()) == (other.end, other.given.len())
+            && (self.given.len() <= size_of::<u64>() || self.given.eq_ignore_ascii_case(other.given))
+    }
+}
+
+impl Hash for Name<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let words = self.padded.as_chunks().0.iter().copied().map(u64::from_le_bytes);
-        state.write_u64(words.fold(0, |sum, word| sum.rotate_left(7) ^ word));
+        state.write_u64(self.end);
     }
 }
 
@@ -180,7 +184,10 @@ fn is_own(spec: &Spec) -> bool {
 
 /// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    BY_NAME.get(&Name::of(name)?).copied()
+    if name.len() > MAX_NAME_LEN {
+        return None;
+    }
+    BY_NAME.get(&Name::of(name)).copied()
 }
 
 /// A command, with its parent if it is a subcommand.
@@ -491,5 +498,19 @@ mod tests {
     fn every_command_fits_the_name_limit_and_names_around_it_are_unknown() {
         assert!(all().all(|spec| lookup(spec.name.as_bytes()).is_some()));
         assert!((MAX_NAME_LEN - 1..=MAX_NAME_LEN + 1).all(|len| lookup(&vec![b'X'; len]).is_none()));
+    }
+
+    #[test]
+    fn a_name_matches_in_any_case_and_differs_in_any_byte() {
+        for spec in all() {
+            let name = spec.name.to_ascii_uppercase().into_bytes();
+            assert_eq!(lookup(&name).map(|found| found.name), Some(spec.name));
+            assert!(lookup(&[&[0], &name[..]].concat()).is_none(), "{}", spec.name);
+            for at in 0..name.len() {
+                let mut other = name.clone();
+                other[at] ^= 0x80;
+                assert!(lookup(&other).is_none(), "{} at {at}", spec.name);
+            }
+        }
     }
 }

@@ -140,7 +140,6 @@ impl EmbeddedAdapter {
                 let start = batch.raw().as_ptr().addr();
                 txn.source.speculated = results.map(|(place, result)| (start + place, result)).collect();
             }
-            store.fetch_ahead(batch)?;
             let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
             let answered = command::apply_batch(&mut txn, batch, keep_looking);
             let answered = answered.inspect_err(|_| writer.abandon(&store, txn.source.state.next_version))?;
@@ -351,6 +350,10 @@ impl Adapter for EmbeddedAdapter {
 
     async fn preload(&self, calls: &[ReadCall]) {
         Misses::default().load(&self.store(), &borrow_calls(calls)).await;
+    }
+
+    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
+        self.store.load().prefetch_keys(keys);
     }
 
     fn ownership(&self) -> Option<Arc<Ownership>> {

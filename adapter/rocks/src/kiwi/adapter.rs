@@ -559,6 +559,10 @@ impl Adapter for KiwiAdapter {
         self.index.preload(calls).await;
     }
 
+    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
+        self.index.prefetch_keys(keys);
+    }
+
     async fn compact(&self) -> Result<(), String> {
         self.index.compact().await
     }

@@ -5,7 +5,6 @@
 //! | question | asked by |
 //! |---|---|
 //! | [`Call::parts`] | the engine, to [load from a slow disk](crate::embedded::cold) |
-//! | [`likely_key`] | the engine, to load records into the CPU caches |
 //! | [`signature`] | Kiwi's adapter, to choose the writes that get a dry run |
 //! | [`Call::possible_keys`] | Kiwi's adapter, once a script has stopped at a missing value twice |
 //! | [`Call::whole_key`] | Kiwi's adapter, to fetch a large key before its command's turn in the log |
@@ -116,13 +115,6 @@ pub(crate) fn signature(commands: &CommandBuffer) -> Option<u64> {
         }
     });
     reader.filter(|_| values >= MANY_VALUES).map(xxh3_64)
-}
-
-/// The argument that is usually a command's first key. This runs for every write, so it does not look the command up.
-pub(crate) fn likely_key<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
-    let called = scripting::called(args);
-    // A script and the number of its keys precede them.
-    called.get(if called.len() < args.len() { 3 } else { 1 }).copied()
 }
 
 #[cfg(test)]

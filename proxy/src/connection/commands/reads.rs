@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use adapter::command::generic::OWN;
+use adapter::keyspace::PREFETCH_KEYS;
 use adapter::read_memory::{Refused, Reservation};
 use adapter::{ReadOutcome, Reply, Spec};
 use bytes::Bytes;
@@ -51,6 +52,11 @@ impl ReadCall {
         let limited = user.as_ref().filter(|_| self.finds_own_keys);
         args.splice(..self.before, limited.into_iter().flat_map(|user| [OWN.into(), user.rights().into()]));
         args
+    }
+
+    /// The database and the argument that is usually the first key.
+    fn likely_key(self, requests: &Requests) -> Option<(u8, &[u8])> {
+        Some((self.database, requests.args_from(self.request, self.before).nth(1)?))
     }
 
     /// The arguments of the command itself.
@@ -108,6 +114,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut args: Vec<&[u8]> = Vec::with_capacity(8);
         for (position, call) in calls.iter().enumerate() {
             slice.count_read().await;
+            if position.is_multiple_of(PREFETCH_KEYS) && position + 1 < calls.len() {
+                let next = calls[position..].iter().take(PREFETCH_KEYS);
+                shared.handle.adapter().prefetch_keys(&mut next.filter_map(|call| call.likely_key(requests)));
+            }
             let (later, now_ms) =
                 (&calls[position + 1..], if matches!(removal, Removal::Done) { 0 } else { now_ms });
             let ran = match if let Some(begun) = &mut begun { begun.next().await } else { None } {

@@ -13,7 +13,7 @@ const EXPIRED_FIELDS: u64 = 1024;
 /// `DEL key [key ...]`, and UNLINK, which is the same here: removal never waits for memory or disk.
 pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let keys = call.from(1);
-    gather(keys.iter().map(|key| keyspace.meta(key)))?;
+    gather(keys.iter().map(|key| keyspace.meta(key).map(drop)))?;
     let mut removed = 0;
     for key in keys {
         if keyspace.remove(key)? {
@@ -29,7 +29,7 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Re
 pub(super) fn expire_due(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let keys: Vec<_> = call.from(1).iter().filter(|key| shard::may_remove(keyspace, key)).collect();
     // Reads hide expired keys, so only `reap` detects them. `meta` prefetches the data that `reap` needs.
-    gather(keys.iter().map(|key| keyspace.meta(key)))?;
+    gather(keys.iter().map(|key| keyspace.meta(key).map(drop)))?;
     let (mut removed, mut fields) = (0, 0);
     for key in keys {
         if keyspace.reap(key)? {

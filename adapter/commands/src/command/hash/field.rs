@@ -30,7 +30,7 @@ fn put_all(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, command: &str) -> Ou
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     if meta.is_some() && pairs.len() > 2 {
         // `hash_put` reads whether the field exists, and all reads must precede the first write.
-        gather(pairs.as_chunks::<2>().0.iter().map(|pair| keyspace.hash_has(key, pair[0])))?;
+        gather(pairs.as_chunks::<2>().0.iter().map(|pair| keyspace.hash_has(key, pair[0]).map(drop)))?;
     }
     let mut new = 0;
     for pair in pairs.as_chunks::<2>().0 {

@@ -90,7 +90,7 @@ pub(in crate::command) struct Budget {
     used: Usage,
     written: Written,
     /// Exceeding a limit rolls back all of its commands.
-    is_transaction: bool,
+    pub(in crate::command) is_transaction: bool,
     /// The error with which a transaction has exceeded one.
     refusal: Option<Stop>,
     pub(in crate::command) replies: ReplyBudget,
@@ -126,16 +126,10 @@ impl Budget {
         }
     }
 
-    /// Makes this the budget of a transaction that is refused as a whole.
-    pub(in crate::command) fn for_transaction(self) -> Self {
-        Self { is_transaction: true, ..self }
-    }
-
-    /// Turns this into the budget of the entry's next command. What the entry has rewritten takes its memory only once.
-    pub(in crate::command) fn next(self, limits: Usage) -> Self {
-        let mut written = self.written;
-        written.has_flushed = false;
-        Self { written, ..Self::new(limits) }
+    /// Exchanges what has been rewritten with the entry's record of it. A flush counts only for its own command.
+    pub(in crate::command) fn swap_written(&mut self, written: &mut Written) {
+        self.written.has_flushed = false;
+        std::mem::swap(&mut self.written, written);
     }
 
     /// Gives the full limits to one of the commands or transactions that a command carries. Returns the usage so far, for
@@ -389,7 +383,7 @@ mod tests {
         let (short, long) = (vec![0; PAGE as usize], vec![0; PAGE as usize + 1]);
         let cost = 2 * ARGUMENT + ARGUMENT_COPIES * PAGE;
         for (limit, fits) in [(cost, true), (cost - 1, false)] {
-            let mut budget = Budget::new(Usage::new(limit, 0, 0)).for_transaction();
+            let mut budget = Budget { is_transaction: true, ..Budget::new(Usage::new(limit, 0, 0)) };
             assert_eq!(budget.admit(&[&short, &long]).is_ok(), fits);
         }
         assert!(Budget::new(Usage::default()).admit(&[&short]).is_ok());

@@ -36,7 +36,7 @@ fn memory_of(reply: &Reply) -> u64 {
 
 /// What earlier writes of an entry mean for the price of later ones.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(in crate::command) struct Written {
     total: u64,
     /// The calls that have changed an existing hash, set or sorted set.
     pub(super) collections: u64,

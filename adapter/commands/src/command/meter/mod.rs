@@ -28,7 +28,7 @@ use adapter_api::keyspace::Keyspace;
 use adapter_api::usage::Charge;
 pub use budget::limit_reads;
 pub(super) use budget::{Budget, Metering, ReplyBudget};
-pub(super) use counters::Meter;
+pub(super) use counters::{Meter, Written};
 pub(super) use reads::Limited;
 
 use super::legacy;

@@ -39,7 +39,7 @@ pub(super) fn srem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
 /// needs no prefetch: its change is the first write.
 fn prefetch(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<()> {
     if members.len() > 1 {
-        gather(members.iter().map(|member| keyspace.set_has(key, member)))?;
+        gather(members.iter().map(|member| keyspace.set_has(key, member).map(drop)))?;
     }
     Ok(())
 }

@@ -103,7 +103,7 @@ fn put_all(keyspace: &mut dyn KeyspaceMut, key: &[u8], args: &[&[u8]], options: 
     }
     let there = meta_of(keyspace, key, Kind::SortedSet)?.is_some();
     if there && (pairs.len() > 1 || !options.is_plain()) {
-        gather(pairs.iter().map(|(_, member)| keyspace.zset_score(key, member)))?;
+        gather(pairs.iter().map(|(_, member)| keyspace.zset_score(key, member).map(drop)))?;
     }
     let (mut added, mut changed) = (0, 0);
     for (given, member) in pairs {

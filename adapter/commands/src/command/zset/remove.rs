@@ -18,7 +18,7 @@ pub(super) fn zrem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     }
     // Prefetch all members before the first write. A single removal needs no prefetch.
     if members.len() > 1 {
-        gather(members.iter().map(|member| keyspace.zset_score(key, member)))?;
+        gather(members.iter().map(|member| keyspace.zset_score(key, member).map(drop)))?;
     }
     let mut removed = 0;
     for member in members {

@@ -6,6 +6,7 @@ use adapter_api::error::StorageError;
 use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use rocksdb::{Snapshot, WriteBatch};
 
+use crate::embedded::db::effects::Effect;
 use crate::embedded::db::locks;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
@@ -98,7 +99,9 @@ impl Store {
         for family in Family::VERSIONED {
             let cached =
                 effects[family as usize].unordered().filter(|(key, _)| RowCache::covers(family, key.bytes()));
-            for (key, effect) in cached.filter(|(_, effect)| keeps || !effect.is_new) {
+            // A set's members are the rows without a value. Most are never looked up, so a new one waits for its first read.
+            let is_wanted = |effect: &Effect| keeps && effect.value.as_deref() != Some(&[]);
+            for (key, effect) in cached.filter(|(_, effect)| !effect.is_new || is_wanted(effect)) {
                 self.row_cache.written(family, key.clone(), effect.value.as_deref().filter(|_| keeps));
             }
         }
@@ -192,9 +195,10 @@ impl Store {
         self.scan_cache.add(is_cleared, &ranges, &effects);
         let record_fill = {
             let mut buffer = self.records_mut();
-            for (place, effect) in records.unordered() {
-                buffer.buffer(place.bytes(), effect.value.as_deref(), effect.is_new);
-            }
+            let records = records.unordered();
+            buffer.buffer(
+                records.map(|(place, effect)| (place.bytes(), effect.value.as_deref(), effect.is_new)),
+            );
             buffer.end_run();
             buffer.fill()
         };

@@ -2,21 +2,14 @@
 
 use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
-use adapter_api::batch::Batch;
 use adapter_api::error::{Outcome, StorageError};
 use adapter_api::keyspace::MAX_DATABASES;
 
 use crate::embedded::cold::OnMiss;
-use crate::embedded::db::names::split_name;
-use crate::embedded::db::record_cache::RecordCache;
+use crate::embedded::db::names::{name_of, split_name};
+use crate::embedded::db::record_cache::{Hashes, RecordCache};
 use crate::embedded::db::schema::{Family, meta_key, split_point};
 use crate::embedded::db::store::Store;
-use crate::planner::likely_key;
-
-/// Batches with fewer commands are not worth prefetching.
-const MIN_PREFETCH_COMMANDS: u32 = 16;
-/// From this many commands on, a batch's records do not fit into the CPU caches.
-const MAX_PREFETCH_COMMANDS: u32 = 4096;
 
 /// Whether a record belongs to one of the databases that clients cannot select.
 fn is_internal(place: &[u8]) -> bool {
@@ -66,19 +59,18 @@ impl Store {
         self.records.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Prefetches the records of a batch's keys into the CPU caches.
-    pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
-        if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
-            return Ok(());
+    /// Loads the records of keys, each with its database, into the CPU caches.
+    pub(crate) fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
+        // Finding a database's id may take a lock, so that of the record cache is not held meanwhile.
+        let Some(hasher) = self.records().prefetch_hasher() else { return };
+        let mut last = None;
+        let hashes: Hashes = keys
+            .filter(|key| last.replace(*key) != Some(*key))
+            .map(|(database, key)| hasher.hash(&meta_key(&name_of(self.database_id(database), key))))
+            .collect();
+        if hashes.len() > 1 {
+            self.records().prefetch(&hashes);
         }
-        let (mut commands, mut args) = (batch.commands(), Vec::new());
-        let mut names = Vec::with_capacity(batch.count() as usize);
-        while commands.next_into(&mut args)? {
-            names.extend(likely_key(&args));
-        }
-        names.dedup();
-        self.records().fetch_ahead(names.into_iter().map(meta_key));
-        Ok(())
     }
 
     /// Empties the record cache after a write that bypassed it. No record may be buffered.

@@ -135,6 +135,10 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         self.record(key)?.map_or(Ok(()), |record| self.require_all(key, &record))
     }
 
+    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
+        self.source.store().prefetch_keys(keys);
+    }
+
     fn is_loading(&self) -> Outcome<bool> {
         Ok(self.source.is_loading())
     }

@@ -29,10 +29,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use adapter_api::bytes_hash::BytesHash;
+use adapter_api::keyspace::PREFETCH_KEYS;
 use hashbrown::HashTable;
+use smallvec::SmallVec;
 
 use self::page::Page;
-use crate::embedded::db::schema::KeyBuf;
 use crate::embedded::db::state::State;
 
 /// The size in bytes at which buffered records are sealed, capped at a quarter of the cache. Larger batches coalesce
@@ -53,10 +54,26 @@ const TYPICAL_ENTRY_BYTES: usize = 128;
 /// The maximum number of preallocated index slots.
 const MAX_INITIAL_SLOTS: usize = 4 * 1024 * 1024;
 
+/// Up to this many records stay in the CPU caches without prefetching.
+const MAX_HOT_RECORDS: usize = 2048;
+
+/// The hashes of the keys that are prefetched together.
+pub(crate) type Hashes = SmallVec<u32, PREFETCH_KEYS>;
+
+/// Hashes keys for the index.
+#[derive(Clone, Default)]
+pub(crate) struct PlaceHasher(BytesHash);
+
+impl PlaceHasher {
+    pub(crate) fn hash(&self, place: &[u8]) -> u32 {
+        (self.0.hash_one(place) >> 32) as u32
+    }
+}
+
 /// Buffered and cached records, with their index.
 pub(crate) struct RecordCache {
     index: HashTable<Slot>,
-    hash: BytesHash,
+    hasher: PlaceHasher,
     pages: Pages,
     /// The pages that are being written to RocksDB.
     sealed: Option<Arc<Sealed>>,
@@ -126,7 +143,7 @@ impl RecordCache {
     pub(crate) fn new(most: usize) -> Self {
         Self {
             index: HashTable::with_capacity((most / (SLOT + TYPICAL_ENTRY_BYTES)).min(MAX_INITIAL_SLOTS)),
-            hash: BytesHash::default(),
+            hasher: PlaceHasher::default(),
             pages: Pages::default(),
             sealed: None,
             has_run: false,
@@ -138,10 +155,6 @@ impl RecordCache {
         }
     }
 
-    fn hash(&self, place: &[u8]) -> u32 {
-        (self.hash.hash_one(place) >> 32) as u32
-    }
-
     /// Finds the index slot of a key.
     fn find(&self, hash: u32, place: &[u8]) -> Option<&Slot> {
         self.index.find(spread(hash), |slot| self.pages.is_at(slot, hash, place))
@@ -149,27 +162,47 @@ impl RecordCache {
 
     /// Looks up a record. `None` is a cache miss, and `Some(None)` means that the key is known not to exist.
     pub(crate) fn get(&self, place: &[u8]) -> Option<Option<&[u8]>> {
-        let slot = self.find(self.hash(place), place)?;
+        let slot = self.find(self.hasher.hash(place), place)?;
         if !slot.seen.load(Ordering::Relaxed) {
             slot.seen.store(true, Ordering::Relaxed);
         }
         Some(self.pages.page(slot.page).record(slot.at))
     }
 
-    /// Prefetches the entries of these keys into the CPU caches. A single look-up stalls on memory several times,
-    /// whereas the stalls of a batch overlap.
-    pub(crate) fn fetch_ahead(&self, places: impl Iterator<Item = KeyBuf>) {
-        let hashes: Vec<u32> = places.map(|place| self.hash(&place)).collect();
-        let slots =
-            hashes.iter().filter_map(|hash| self.index.find(spread(*hash), |slot| slot.hash == *hash));
-        let slots: Vec<(u32, u32)> = slots.map(|slot| (slot.page, slot.at)).collect();
-        let touched = slots.iter().map(|(page, at)| u32::from(self.pages.page(*page).touch(*at)));
+    /// The hasher for [`Self::prefetch`], if the cache is large enough to gain by it.
+    pub(crate) fn prefetch_hasher(&self) -> Option<PlaceHasher> {
+        (self.index.len() > MAX_HOT_RECORDS).then(|| self.hasher.clone())
+    }
+
+    /// Loads entries into the CPU caches. A single look-up stalls on memory several times, whereas the stalls of these
+    /// overlap.
+    pub(crate) fn prefetch(&self, hashes: &[u32]) {
+        let slots = hashes.iter().filter_map(|hash| self.index.iter_hash(spread(*hash)).next());
+        let slots: SmallVec<&Slot, PREFETCH_KEYS> = slots.collect();
+        let entries: SmallVec<_, PREFETCH_KEYS> = slots.iter().map(|slot| (slot.page, slot.at)).collect();
+        let touched = entries.iter().map(|(page, at)| u32::from(self.pages.page(*page).touch(*at)));
         std::hint::black_box(touched.sum::<u32>());
     }
 
-    /// Buffers a record, or a deletion if `record` is `None`. `is_new` means that the key did not exist before.
-    pub(crate) fn buffer(&mut self, place: &[u8], record: Option<&[u8]>, is_new: bool) {
-        let hash = self.hash(place);
+    /// Buffers records, or deletions where there is no record, each with whether its key is new.
+    pub(crate) fn buffer<'r>(
+        &mut self,
+        mut records: impl Iterator<Item = (&'r [u8], Option<&'r [u8]>, bool)> + Clone,
+    ) {
+        loop {
+            let next = records.clone().take(PREFETCH_KEYS);
+            let hashes: Hashes = next.map(|(place, ..)| self.hasher.hash(place)).collect();
+            if hashes.is_empty() {
+                return;
+            }
+            self.prefetch(&hashes);
+            for (hash, (place, record, is_new)) in hashes.iter().zip(&mut records) {
+                self.buffer_one(*hash, place, record, is_new);
+            }
+        }
+    }
+
+    fn buffer_one(&mut self, hash: u32, place: &[u8], record: Option<&[u8]>, is_new: bool) {
         self.unflushed += Page::room(place, record);
         let Self { index, pages, .. } = self;
         let Ok(mut found) = index.find_entry(spread(hash), |slot| pages.is_at(slot, hash, place)) else {
@@ -225,7 +258,7 @@ impl RecordCache {
 
     /// Whether a key's record has yet to be written to RocksDB.
     pub(crate) fn is_buffered(&self, place: &[u8]) -> bool {
-        let slot = self.find(self.hash(place), place);
+        let slot = self.find(self.hasher.hash(place), place);
         slot.is_some_and(|slot| self.pages.standing(slot.page) != PageState::Written)
     }
 
@@ -283,7 +316,7 @@ impl RecordCache {
         if Page::room(place, record) > MAX_CACHED_ENTRY_BYTES {
             return;
         }
-        let hash = self.hash(place);
+        let hash = self.hasher.hash(place);
         if self.find(hash, place).is_none() {
             let slot = self.pages.add(PageState::Written, hash, place, record);
             self.index.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
@@ -298,7 +331,7 @@ impl RecordCache {
             return self.clear();
         }
         for place in places {
-            let hash = self.hash(place);
+            let hash = self.hasher.hash(place);
             let Self { index, pages, .. } = self;
             if let Ok(found) = index.find_entry(spread(hash), |slot| pages.is_at(slot, hash, place)) {
                 debug_assert_eq!(pages.standing(found.get().page), PageState::Written);

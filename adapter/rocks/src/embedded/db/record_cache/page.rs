@@ -84,10 +84,9 @@ impl Page {
 
     /// Loads the start of the entry at `at` into the CPU cache.
     pub(super) fn touch(&self, at: u32) -> u8 {
-        let from = at as usize;
-        // A short entry spans up to two cache lines.
-        let end = (from + 64).min(self.bytes.len() - 1);
-        self.bytes[from] ^ self.bytes[end]
+        // A short entry spans up to four cache lines.
+        let line = |line: usize| self.bytes[(at as usize + 64 * line).min(self.bytes.len() - 1)];
+        line(0) ^ line(1) ^ line(2) ^ line(3)
     }
 
     /// The record of the entry at `at`.

@@ -26,6 +26,26 @@ fn write_sealed(records: &mut RecordCache, database: &mut Database) {
     records.set_written();
 }
 
+fn buffer(records: &mut RecordCache, place: &[u8], record: Option<&[u8]>, is_new: bool) {
+    records.buffer(std::iter::once((place, record, is_new)));
+}
+
+#[test]
+fn all_records_of_a_run_are_buffered_around_the_prefetch_sizes() {
+    for count in [PREFETCH_KEYS, 2 * PREFETCH_KEYS, MAX_HOT_RECORDS].into_iter().flat_map(around) {
+        let mut records = RecordCache::new(16 * PAGE);
+        let places = Vec::from_iter((0..count).map(usize::to_be_bytes));
+        for skipped in [1, 0] {
+            records.buffer(places.iter().map(|place| (&place[..], Some(&place[skipped..]), true)));
+            assert!(
+                places.iter().all(|place| records.get(place) == Some(Some(&place[skipped..]))),
+                "{count}"
+            );
+        }
+        assert_eq!(records.prefetch_hasher().is_some(), count > MAX_HOT_RECORDS);
+    }
+}
+
 #[test]
 fn the_cache_is_never_stale_under_random_operations() {
     const CAPACITY: usize = 4 * PAGE;
@@ -38,7 +58,7 @@ fn the_cache_is_never_stale_under_random_operations() {
         match chance.below(20) {
             0..8 => {
                 let is_new = record.is_some() && !newest.contains_key(&place);
-                records.buffer(&place, record.as_deref(), is_new);
+                buffer(&mut records, &place, record.as_deref(), is_new);
                 records.end_run();
                 // A record that was created and removed since the last seal leaves nothing.
                 assert!(records.is_buffered(&place) || record.is_none() && !database.contains_key(&place));
@@ -94,7 +114,7 @@ fn eviction_is_oldest_first_but_spares_entries_that_were_read() {
 fn a_few_records_that_were_sealed_take_no_page_of_their_own() {
     let mut records = RecordCache::new(16 * PAGE);
     for n in 0..1000_u32 {
-        records.buffer(&n.to_be_bytes(), Some(b"record"), true);
+        buffer(&mut records, &n.to_be_bytes(), Some(b"record"), true);
         records.end_run();
         records.seal(State::default());
         write_sealed(&mut records, &mut Database::new());
@@ -114,10 +134,10 @@ fn entries_around_the_page_and_seal_sizes_are_written_and_stay_cached() {
     {
         let (mut records, mut database, record) =
             (RecordCache::new(5 * SEAL_BYTES), Database::new(), record_of(bytes));
-        records.buffer(b"k", Some(&record), true);
+        buffer(&mut records, b"k", Some(&record), true);
         assert_eq!(records.should_seal(), bytes >= SEAL_BYTES);
         if bytes > PAGE / 2 + 1 {
-            records.buffer(b"l", Some(b""), true);
+            buffer(&mut records, b"l", Some(b""), true);
         }
         records.end_run();
         records.seal(State::default());
@@ -140,7 +160,7 @@ fn a_read_is_cached_up_to_the_length_limit() {
 fn overwrites_trigger_a_flush_from_the_threshold() {
     for count in around(2 * FLUSH_AFTER) {
         let mut records = RecordCache::new(4 * PAGE);
-        (0..count).for_each(|_| records.buffer(b"k", Some(&record_of(PAGE / 2)), false));
+        (0..count).for_each(|_| buffer(&mut records, b"k", Some(&record_of(PAGE / 2)), false));
         assert_eq!(records.should_seal(), count >= 2 * FLUSH_AFTER);
     }
 }
