@@ -482,10 +482,8 @@ fn call(
         None => chunk.clone(),
         Some((keys, args)) => sandbox.entry.call((chunk, keys, args))?,
     };
-    let mut results = sandbox.call(&chunk, &sandbox.handler)?;
-    let ok = results.pop_front();
-    let value = results.pop_front().unwrap_or(Value::Nil);
-    if ok == Some(Value::Boolean(true)) {
+    let (is_ok, value) = sandbox.call(&chunk, &sandbox.handler)?;
+    if is_ok {
         return match to_reply(&sandbox.lua, &sandbox.run, &value) {
             Err(mlua::Error::RuntimeError(text)) => {
                 Err(Failed::Reply(error_reply(format!("ERR {text}").as_bytes())))
@@ -508,12 +506,12 @@ fn register(sandbox: &Sandbox, chunk: &Chunk) -> Result<Vec<Registered>, Failed>
     sandbox.show_to_library(&sandbox.load_globals)?;
     *sandbox.run.loading.borrow_mut() = Some(Registrations::default());
     let keep = sandbox.lua.create_function(|_, raised: Value| Ok(raised))?;
-    let mut results = sandbox.call(chunk, &keep)?;
+    let (is_ok, raised) = sandbox.call(chunk, &keep)?;
     let registered = sandbox.run.loading.borrow_mut().take().unwrap_or_default().functions;
-    if results.pop_front() == Some(Value::Boolean(true)) {
+    if is_ok {
         return Ok(registered);
     }
-    let raised = sandbox.run.caught(&sandbox.lua, results.pop_front().unwrap_or(Value::Nil))?;
+    let raised = sandbox.run.caught(&sandbox.lua, raised)?;
     let text = match &raised {
         Value::Table(table) => table.raw_get("err").unwrap_or(Value::Nil),
         other => other.clone(),

@@ -54,9 +54,9 @@ impl Sandbox {
         builder.build()
     }
 
-    /// Calls Lua's `xpcall` under the memory limit. The limit is set only here, because it forces mlua onto a slow
-    /// path. Allocations before and after are bounded by the arguments and the result.
-    pub(crate) fn call(&self, function: &Function, handler: &Function) -> mlua::Result<MultiValue> {
+    /// Calls Lua's `xpcall` under the memory limit, and returns its first two results. The limit is set only here, because
+    /// it forces mlua onto a slow path. Allocations before and after are bounded by the arguments and the result.
+    pub(crate) fn call(&self, function: &Function, handler: &Function) -> mlua::Result<(bool, Value)> {
         self.lua.set_memory_limit(self.run.ceiling())?;
         let results = self.xpcall.call((function, handler));
         self.lua.set_memory_limit(0)?;

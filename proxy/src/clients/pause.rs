@@ -1,6 +1,6 @@
 //! `CLIENT PAUSE`: delays all commands on this node, or only writes.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -21,11 +21,27 @@ pub(crate) enum Paused {
 /// The node's pause state. Paused clients wake when it changes, and share one timer.
 #[derive(Default)]
 pub(crate) struct Pause {
-    now: Arc<watch::Sender<Paused>>,
+    now: Arc<State>,
     end: Mutex<Option<End>>,
     waiting: AtomicUsize,
     /// Whether the other members [pause too](crate::cluster::pause).
     pub(crate) is_shared: tokio::sync::Mutex<bool>,
+}
+
+#[derive(Default)]
+struct State {
+    paused: watch::Sender<Paused>,
+    /// Every command asks, so the usual answer takes no lock.
+    is_paused: AtomicBool,
+}
+
+impl State {
+    fn update(&self, next: impl FnOnce(Paused) -> Paused) {
+        self.paused.send_modify(|paused| {
+            *paused = next(*paused);
+            self.is_paused.store(*paused != Paused::Nothing, Ordering::Release);
+        });
+    }
 }
 
 struct End {
@@ -39,12 +55,12 @@ pub(crate) struct Waiting<'a>(&'a AtomicUsize);
 impl Pause {
     /// Which commands are currently paused.
     pub(crate) fn now(&self) -> Paused {
-        *self.now.borrow()
+        if self.now.is_paused.load(Ordering::Acquire) { *self.now.paused.borrow() } else { Paused::Nothing }
     }
 
     /// Subscribes to changes of the pause state.
     pub(crate) fn changes(&self) -> watch::Receiver<Paused> {
-        self.now.subscribe()
+        self.now.paused.subscribe()
     }
 
     /// Starts a pause. If one is active, the later deadline and the stricter mode apply.
@@ -55,11 +71,11 @@ impl Pause {
             let now = Arc::clone(&self.now);
             let timer = raft::spawn(async move {
                 sleep_until(until).await;
-                now.send_replace(Paused::Nothing);
+                now.update(|_| Paused::Nothing);
             });
             *end = Some(End { at: until, _timer: AbortOnDropHandle::new(timer) });
         }
-        self.now.send_modify(|now| *now = paused.max(*now));
+        self.now.update(|now| paused.max(now));
     }
 
     /// The time until the pause ends.
@@ -72,7 +88,7 @@ impl Pause {
     pub(crate) fn end(&self) {
         let mut end = self.end.lock().unwrap_or_else(PoisonError::into_inner);
         *end = None;
-        self.now.send_replace(Paused::Nothing);
+        self.now.update(|_| Paused::Nothing);
     }
 
     /// Counts a client as paused.

@@ -22,6 +22,9 @@ const INSTRUCTIONS_PER_STEP: u64 = 4;
 /// This much of each reply does not count for the reply limit, so that a long pipeline of short ones needs no reservation.
 const FREE_REPLY_BYTES: u64 = 512;
 
+/// A read that holds no more is within every connection's allowance, so it need not ask for memory at each element.
+const UNREPORTED_BYTES: u64 = 4096;
+
 /// The memory of a reply. Short elements take several times their size on the wire.
 fn memory_of(reply: &Reply) -> u64 {
     const SLOT: u64 = 48;
@@ -158,6 +161,9 @@ impl Meter {
             return Ok(());
         }
         self.peak.set(total);
+        if total <= UNREPORTED_BYTES {
+            return Ok(());
+        }
         adapter_api::read_memory::hold(total).inspect_err(|_| self.exceeded.set(Some(MEMORY_EXCEEDED)))
     }
 

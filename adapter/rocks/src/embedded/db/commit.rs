@@ -8,7 +8,6 @@ use rocksdb::{Snapshot, WriteBatch};
 
 use crate::embedded::db::effects::Effect;
 use crate::embedded::db::locks;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, pairs};
 use crate::embedded::db::schema::{Family, is_change, split_deadline, split_meta_key};
@@ -102,7 +101,7 @@ impl Store {
             // A set's members are the rows without a value. Most are never looked up, so a new one waits for its first read.
             let is_wanted = |effect: &Effect| keeps && effect.value.as_deref() != Some(&[]);
             for (key, effect) in cached.filter(|(_, effect)| !effect.is_new || is_wanted(effect)) {
-                self.row_cache.written(family, key.clone(), effect.value.as_deref().filter(|_| keeps));
+                self.row_cache.written(family, key.bytes(), effect.value.as_deref().filter(|_| keeps));
             }
         }
     }
@@ -120,7 +119,7 @@ impl Store {
         let mut batch = WriteBatch::default();
         for (family, place, value) in rows {
             self.put(&mut batch, *family, place, value)?;
-            self.row_cache.written(*family, RowKey::of(place), None);
+            self.row_cache.written(*family, place, None);
         }
         let records = rows.iter().filter(|(family, ..)| *family == Family::Meta);
         let records = records.map(|(_, place, record)| (place.as_slice(), Some(record.as_slice())));

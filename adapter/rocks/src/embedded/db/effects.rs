@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, btree_map};
 use std::hash::BuildHasher;
 use std::ops::{Bound, Range};
-use std::sync::{LazyLock, OnceLock};
+use std::sync::OnceLock;
 
 use adapter_api::bytes_hash::BytesHash;
 use either::Either;
@@ -20,9 +20,6 @@ use crate::embedded::db::schema::Family;
 
 /// Approximate memory overhead of an effect, bytes.
 pub(super) const OVERHEAD: usize = 96;
-
-/// Shared by all maps, because each run creates several.
-static HASH: LazyLock<BytesHash> = LazyLock::new(BytesHash::default);
 
 type Table = IndexMap<RowKey, Effect, BytesHash>;
 
@@ -78,9 +75,9 @@ impl Effects {
     /// An empty map in the layout that suits a family's writes, for about this many rows.
     pub(crate) fn for_writes(family: Family, rows: usize) -> Self {
         match family {
-            Family::Meta | Family::Chunks | Family::Fields | Family::Members | Family::Deadlines => {
-                Self(Layout::Hashed(Table::with_capacity_and_hasher(rows, HASH.clone()), OnceLock::new()))
-            }
+            Family::Meta | Family::Chunks | Family::Fields | Family::Members | Family::Deadlines => Self(
+                Layout::Hashed(Table::with_capacity_and_hasher(rows, BytesHash::default()), OnceLock::new()),
+            ),
             // Positions are mostly written in order, so the end of their tree stays in the CPU's caches.
             _ => Self::default(),
         }

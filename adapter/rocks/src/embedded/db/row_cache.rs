@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use adapter_api::bytes_hash::BytesHash;
 use adapter_api::keyspace::STREAM_ENTRY;
 use parking_lot::RwLock;
-use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{Equivalent, Weighter};
 use rocksdb::DB;
 
 use crate::embedded::db::row::RowKey;
@@ -41,6 +41,16 @@ pub(crate) struct RowCache {
 }
 
 type Key = (Family, u32, RowKey);
+
+/// Finds a [`Key`] without building one.
+#[derive(Hash)]
+struct KeyRef<'k>(Family, u32, &'k [u8]);
+
+impl Equivalent<Key> for KeyRef<'_> {
+    fn equivalent(&self, (family, epoch, row): &Key) -> bool {
+        (self.0, self.1, self.2) == (*family, *epoch, row.bytes())
+    }
+}
 
 #[derive(Clone)]
 struct Entry {
@@ -91,30 +101,33 @@ impl RowCache {
         }
     }
 
-    fn key(&self, family: Family, key: RowKey) -> Key {
-        (family, if family == Family::Elements { self.epoch.load(Ordering::Relaxed) } else { 0 }, key)
+    fn epoch(&self, family: Family) -> u32 {
+        if family == Family::Elements { self.epoch.load(Ordering::Relaxed) } else { 0 }
     }
 
     /// The value of a row at a sequence number.
-    pub(crate) fn get(&self, family: Family, key: &RowKey, sequence: u64) -> Option<Arc<[u8]>> {
-        let entry = self.rows.get(&self.key(family, key.clone()))?;
+    pub(crate) fn get(&self, family: Family, key: &[u8], sequence: u64) -> Option<Arc<[u8]>> {
+        let entry = self.rows.get(&KeyRef(family, self.epoch(family), key))?;
         (entry.since <= sequence).then_some(entry.value)
     }
 
     /// Adds the value that a row had at a sequence number, unless it may have changed since.
-    pub(crate) fn insert(&self, family: Family, key: RowKey, value: &[u8], sequence: u64) {
+    pub(crate) fn insert(&self, family: Family, key: &[u8], value: &[u8], sequence: u64) {
         let last_write = self.last_write.read();
         if value.len() <= LONGEST && *last_write <= sequence {
-            self.rows.insert(self.key(family, key), Entry { since: *last_write, value: value.into() });
+            self.rows.insert(
+                (family, self.epoch(family), RowKey::of(key)),
+                Entry { since: *last_write, value: value.into() },
+            );
         }
     }
 
     /// Updates or invalidates an entry after its row was written to or deleted from RocksDB.
-    pub(crate) fn written(&self, family: Family, key: RowKey, value: Option<&[u8]>) {
+    pub(crate) fn written(&self, family: Family, key: &[u8], value: Option<&[u8]>) {
         match value {
-            _ if !Self::covers(family, key.bytes()) => {}
+            _ if !Self::covers(family, key) => {}
             Some(value) if value.len() <= LONGEST_WRITTEN => self.insert(family, key, value, NEWEST),
-            _ => drop(self.rows.remove(&self.key(family, key))),
+            _ => drop(self.rows.remove(&KeyRef(family, self.epoch(family), key))),
         }
     }
 }
@@ -126,13 +139,13 @@ mod tests {
 
     #[test]
     fn a_row_beyond_a_length_limit_is_neither_cached_nor_stale() {
-        let key = RowKey::of(b"k");
+        let key = b"k";
         for len in [LONGEST_WRITTEN, LONGEST].into_iter().flat_map(around) {
             let cache = RowCache::new(64 << 20);
-            let cached = || cache.get(Family::Fields, &key, NEWEST).map(|value| value[0]);
-            cache.insert(Family::Fields, key.clone(), &vec![1; len], NEWEST);
+            let cached = || cache.get(Family::Fields, key, NEWEST).map(|value| value[0]);
+            cache.insert(Family::Fields, key, &vec![1; len], NEWEST);
             assert_eq!(cached(), (len <= LONGEST).then_some(1));
-            cache.written(Family::Fields, key.clone(), Some(&vec![2; len]));
+            cache.written(Family::Fields, key, Some(&vec![2; len]));
             assert_eq!(cached(), (len <= LONGEST_WRITTEN).then_some(2));
         }
     }

@@ -13,7 +13,6 @@ use crate::embedded::db::disk;
 use crate::embedded::db::effects::Effects;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::merge::Merge;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::{NEWEST, RowCache};
 use crate::embedded::db::rows::Layers;
 use crate::embedded::db::schema::{Family, KeyBuf, join};
@@ -72,14 +71,14 @@ impl Store {
         on_miss: OnMiss<'_>,
         decode: impl FnOnce(&[u8]) -> T,
     ) -> Outcome<Option<T>> {
-        let row = RowCache::covers(family, key).then(|| RowKey::of(key));
+        let is_covered = RowCache::covers(family, key);
         let sequence = snapshot.map_or(NEWEST, Snapshot::sequence_number);
-        if let Some(value) = row.as_ref().and_then(|row| self.row_cache.get(family, row, sequence)) {
+        if is_covered && let Some(value) = self.row_cache.get(family, key, sequence) {
             return Ok(Some(decode(&value)));
         }
         let decode = |value: &[u8]| {
-            if let Some(row) = row {
-                self.row_cache.insert(family, row, value, sequence);
+            if is_covered {
+                self.row_cache.insert(family, key, value, sequence);
             }
             decode(value)
         };

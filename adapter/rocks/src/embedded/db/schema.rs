@@ -50,7 +50,7 @@ const VERSION: usize = 8;
 
 /// An encoded key, on the stack if it is short.
 pub(crate) type KeyBuf = SmallVec<u8, SHORT>;
-const SHORT: usize = 64;
+const SHORT: usize = 80;
 
 /// A column family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -8,7 +8,6 @@ use rocksdb::perf::PerfMetric;
 
 use super::{commit, crashed, new_store};
 use crate::embedded::db::disk::thread_count;
-use crate::embedded::db::row::RowKey;
 use crate::embedded::db::schema::{Family, record_key};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
@@ -124,7 +123,7 @@ fn a_cached_page_follows_writes_and_range_deletions() {
     for value in ["old", "new"] {
         put_page(&store, value);
         store.lock_and_drain().unwrap();
-        let row = RowKey::of(&record_key(store.state().next_version - 1, &PAGE));
+        let row = record_key(store.state().next_version - 1, &PAGE);
         assert_eq!(
             store.row_cache.get(Family::Elements, &row, store.db().latest_sequence_number()).as_deref(),
             Some(value.as_bytes())

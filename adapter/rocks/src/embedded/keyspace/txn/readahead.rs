@@ -1,12 +1,13 @@
 //! Reading ahead in a list that a run drains: one scan costs much less than a RocksDB look-up for each element.
 
+use std::ops::Range;
+
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, End, Flow};
 
 use super::Overlay;
-use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::scan::{Scan, ScanBase};
-use crate::embedded::db::schema::{Family, Record, place_range};
+use crate::embedded::db::schema::{Family, Record, place_range, split_place_key};
 use crate::embedded::keyspace::spans::Span;
 use crate::planner::{Window, for_pops};
 
@@ -16,14 +17,18 @@ pub(super) struct Readahead {
     version: u64,
     pops: u64,
     places: Span,
-    /// In the order of their keys.
-    rows: Vec<(RowKey, Vec<u8>)>,
+    /// The elements from the start of `places` on, as parts of `values`.
+    rows: Vec<Range<usize>>,
+    values: Vec<u8>,
 }
 
 impl Readahead {
     pub(super) fn get(&self, family: Family, key: &[u8]) -> Option<&[u8]> {
-        let rows = if family == Family::Elements { &self.rows[..] } else { &[] };
-        rows.binary_search_by(|(row, _)| compare(row.bytes(), key)).ok().map(|at| &rows[at].1[..])
+        if family != Family::Elements || family.version_of(key) != Some(self.version) {
+            return None;
+        }
+        let at = split_place_key(key).ok()?.checked_sub(self.places.start)?;
+        Some(&self.values[self.rows.get(usize::try_from(at).ok()?)?.clone()])
     }
 }
 
@@ -45,19 +50,25 @@ impl Overlay<'_> {
         };
         ahead.places = places;
         ahead.rows.clear();
+        ahead.values.clear();
         let range = place_range(version, &ahead.places);
         let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
-        let mut bytes = 0;
         let _ = self.store.scan_newest(
             &scan,
             self.layers.of(scan.family),
             ScanBase::Stored(None),
             self.on_miss,
             &mut |key, value| {
-                bytes += value.len() as u64;
-                ahead.rows.push((RowKey::of(key), value.to_vec()));
+                // An element that this run has pushed or moved may be missing.
+                if split_place_key(key)? != ahead.places.start + ahead.rows.len() as u64 {
+                    return Ok(Flow::Break(()));
+                }
+                let start = ahead.values.len();
+                ahead.values.extend_from_slice(value);
+                ahead.rows.push(start..ahead.values.len());
                 // The average may be far off.
-                Ok(if bytes > 2 * Window::POPS.bytes { Flow::Break(()) } else { Flow::Continue(()) })
+                let is_full = ahead.values.len() as u64 > 2 * Window::POPS.bytes;
+                Ok(if is_full { Flow::Break(()) } else { Flow::Continue(()) })
             },
         )?;
         Ok(())
