@@ -220,6 +220,11 @@ impl Meter {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    use adapter_api::read_memory::Reservation;
+
     use super::*;
 
     #[test]
@@ -260,6 +265,16 @@ mod tests {
             script::Limits::default().instructions / INSTRUCTIONS_PER_STEP,
             Usage::IMPLIED_LIMITS.work
         );
+    }
+
+    #[test]
+    fn a_read_asks_for_memory_only_above_the_unreported_size() {
+        for bytes in UNREPORTED_BYTES - 1..=UNREPORTED_BYTES + 1 {
+            let meter = Meter::new(Usage::IMPLIED_LIMITS, Usage::default(), Written::default());
+            let read = pin!(Reservation::fixed(0).run(async { meter.hold(bytes).is_ok() }));
+            let Poll::Ready(ran) = read.poll(&mut Context::from_waker(Waker::noop())) else { unreachable!() };
+            assert_eq!(ran.is_ok_and(|(is_held, _)| is_held), bytes <= UNREPORTED_BYTES);
+        }
     }
 
     #[test]

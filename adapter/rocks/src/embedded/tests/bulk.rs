@@ -8,7 +8,7 @@ use rocksdb::perf::PerfMetric;
 
 use super::{commit, crashed, new_store};
 use crate::embedded::db::disk::thread_count;
-use crate::embedded::db::schema::{Family, record_key};
+use crate::embedded::db::schema::{Family, member_key, record_key};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::{MAX_POINT_DELETES, Txn};
@@ -240,4 +240,20 @@ fn long_reads_see_the_rows_of_their_position_while_the_buffer_is_written() {
             store.write_sealed().unwrap();
         }
     });
+}
+
+#[test]
+fn a_new_member_of_a_set_is_cached_from_its_first_read_until_its_removal() {
+    let (_dir, store) = new_store();
+    commit(&store, |txn| (0..1000_u32).try_for_each(|n| txn.set_put(b"s", &n.to_be_bytes()).map(drop)));
+    store.lock_and_drain().unwrap();
+    let member = 7_u32.to_be_bytes();
+    let row = member_key(store.state().next_version - 1, &member);
+    let is_cached =
+        || store.row_cache.get(Family::Members, &row, store.db().latest_sequence_number()).is_some();
+    let exists = || Txn::begin(&store, None).set_has(b"s", &member).unwrap();
+    assert_eq!([is_cached(), exists(), is_cached()], [false, true, true]);
+    commit(&store, |txn| txn.set_remove(b"s", &member).map(drop));
+    store.lock_and_drain().unwrap();
+    assert_eq!([is_cached(), exists()], [false, false]);
 }

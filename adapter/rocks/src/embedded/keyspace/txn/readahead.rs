@@ -83,6 +83,29 @@ mod tests {
     use crate::planner::STREAK;
 
     #[test]
+    fn pops_at_both_ends_find_committed_and_pending_elements() {
+        let (_dir, store) = new_store();
+        for (pushed, popped) in
+            [End::Head, End::Tail].into_iter().flat_map(|it| [(it, End::Head), (it, End::Tail)])
+        {
+            commit(&store, |txn| (0..50).try_for_each(|n| txn.push(b"k", End::Tail, &[n])));
+            commit(&store, |txn| {
+                (50..100).try_for_each(|n| txn.push(b"k", pushed, &[n]))?;
+                let mut expected: Vec<u8> = match pushed {
+                    End::Head => (50..100).rev().chain(0..50).collect(),
+                    End::Tail => (0..100).collect(),
+                };
+                if popped == End::Tail {
+                    expected.reverse();
+                }
+                let found = std::iter::from_fn(|| Some(txn.pop(b"k", popped).unwrap()?[0]));
+                assert_eq!(Vec::from_iter(found), expected);
+                Ok(())
+            });
+        }
+    }
+
+    #[test]
     fn pops_return_every_element_around_the_byte_limits() {
         let (_dir, store) = new_store();
         // The old format tracks no sizes, so only the scan's own limit applies there.
