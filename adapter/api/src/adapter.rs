@@ -212,7 +212,7 @@ pub trait Adapter: Send + Sync + 'static {
     /// Brings the data of reads that will follow into memory. Called only while [`Self::has_slow_disk`].
     async fn preload(&self, _calls: &[ReadCall]) {}
 
-    /// [`Keyspace::prefetch_keys`](crate::keyspace::Keyspace::prefetch_keys) for the next reads of a pipeline. It must not wait.
+    /// [`Keyspace::prefetch_keys`] for the next reads of a pipeline. It must not wait.
     fn prefetch_keys(&self, _keys: &mut dyn Iterator<Item = (u8, &[u8])>) {}
 
     /// Called when the node has become a running member.
