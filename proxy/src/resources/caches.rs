@@ -77,7 +77,7 @@ fn raise(config: &mut ClusterConfig, loaded: &Loaded, spare: u64) {
     {
         let share = match name {
             "storage.block_cache_bytes" => (spare / 4).min(1 << 40),
-            "storage.record_cache_bytes" => (spare / 256).min(1024 * MIB),
+            "storage.record_cache_bytes" => (spare / 64).min(1024 * MIB),
             "storage.write_buffer_bytes" => (spare / 512).min(256 * MIB),
             _ => 0,
         };
@@ -138,7 +138,8 @@ mod tests {
     fn the_default_budget_enlarges_the_storage_caches_on_a_large_machine() {
         let mib = |settings: &[_], available| sizes(divided(settings, available)).map(|size| size >> 20);
         assert_eq!(mib(&[], 3076)[2], 257);
-        assert_eq!(mib(&[], 66 << 10)[2..], [16_384, 256, 128]);
+        assert_eq!(mib(&[], 66 << 10)[2..], [16_384, 1024, 128]);
+        assert_eq!([10_240, 10_304].map(|available| mib(&[], available)[3]), [128, 129]);
         assert_eq!(mib(&[], 1 << 20)[3..], [1024, 256]);
         assert_eq!(mib(&[("storage.kind", "kiwi")], 66 << 10)[2], 4096);
         assert_eq!(mib(&[("storage.block_cache_bytes", "256MiB")], 66 << 10)[2], 256);
