@@ -34,7 +34,7 @@ macro_rules! forward_reads {
             fn content_bytes(key: &[u8], meta: &Meta, limit: u64) -> Outcome<u64>;
             fn charge(charge: $crate::usage::Charge<'_>) -> Outcome<()>;
             fn fetch_all(key: &[u8]) -> Outcome<()>;
-            fn prefetch_keys(keys: &mut dyn Iterator<Item = (u8, &[u8])>) -> ();
+            fn prefetch_keys(keys: &mut dyn Iterator<Item = (Option<u8>, &[u8])>) -> ();
             fn is_loading() -> Outcome<bool>;
             fn following() -> Outcome<Following>;
             fn ownership() -> Outcome<Option<std::sync::Arc<$crate::shard::Ownership>>>;

@@ -353,8 +353,9 @@ pub trait Keyspace {
     fn fetch_all(&self, _key: &[u8]) -> Outcome<()> {
         Ok(())
     }
-    /// Hints that these keys, each with its database, are about to be used, so that their CPU cache misses can overlap.
-    fn prefetch_keys(&self, _keys: &mut dyn Iterator<Item = (u8, &[u8])>) {}
+    /// Hints that these keys are about to be used, so that their CPU cache misses can overlap. Each has its database, or
+    /// `None` for the selected one.
+    fn prefetch_keys(&self, _keys: &mut dyn Iterator<Item = (Option<u8>, &[u8])>) {}
     /// Whether existing data is being imported (`adoption`), during which client commands
     /// are rejected. Checked before every command.
     fn is_loading(&self) -> Outcome<bool>;
@@ -674,4 +675,19 @@ pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>>
         }
     }
     stopped.map_or(Ok(values), Err)
+}
+
+/// [`gather`] for one read of each key. The keys' records are [prefetched](Keyspace::prefetch_keys).
+pub fn gather_keys<T>(
+    keyspace: &dyn Keyspace,
+    keys: &[&[u8]],
+    read: impl Fn(&[u8]) -> Outcome<T>,
+) -> Outcome<Vec<T>> {
+    let prefetch = |keys: &&[&[u8]]| {
+        if keys.len() > 1 {
+            // The scripts of old log entries would pay for a call of `selected`.
+            keyspace.prefetch_keys(&mut keys.iter().map(|key| (None, *key)));
+        }
+    };
+    gather(keys.chunks(PREFETCH_KEYS).inspect(prefetch).flatten().map(|key| read(key)))
 }

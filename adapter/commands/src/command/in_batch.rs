@@ -127,7 +127,7 @@ fn run_commands(
 }
 
 /// The database and the usual first key of each command. It looks no command up, and stops at a malformed one.
-fn likely_keys(mut commands: Commands<'_>) -> impl Iterator<Item = Option<(u8, &[u8])>> {
+fn likely_keys(mut commands: Commands<'_>) -> impl Iterator<Item = Option<(Option<u8>, &[u8])>> {
     let mut args = Vec::new();
     std::iter::from_fn(move || {
         commands.next_into(&mut args).ok().filter(|is_read| *is_read)?;
@@ -135,7 +135,7 @@ fn likely_keys(mut commands: Commands<'_>) -> impl Iterator<Item = Option<(u8, &
         let called = scripting::called(args);
         // A script and the number of its keys precede them.
         let key = called.get(if called.len() < args.len() { 3 } else { 1 });
-        Some(key.map(|key| (commands.database().unwrap_or(0), *key)))
+        Some(key.map(|key| (commands.database(), *key)))
     })
 }
 

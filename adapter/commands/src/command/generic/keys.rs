@@ -3,7 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::events::Class;
-use adapter_api::keyspace::{Keyspace, KeyspaceMut, gather};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, gather, gather_keys};
 
 use crate::command::{Call, shard, text};
 
@@ -13,7 +13,7 @@ const EXPIRED_FIELDS: u64 = 1024;
 /// `DEL key [key ...]`, and UNLINK, which is the same here: removal never waits for memory or disk.
 pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let keys = call.from(1);
-    gather(keys.iter().map(|key| keyspace.meta(key).map(drop)))?;
+    gather_keys(keyspace, keys, |key| keyspace.meta(key).map(drop))?;
     let mut removed = 0;
     for key in keys {
         if keyspace.remove(key)? {
@@ -27,9 +27,9 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Re
 /// `raft.expire key [key ...]`: removes the listed keys that have expired, and up to `EXPIRED_FIELDS` expired fields of
 /// the others. Returns the number of keys and fields removed.
 pub(super) fn expire_due(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let keys: Vec<_> = call.from(1).iter().filter(|key| shard::may_remove(keyspace, key)).collect();
+    let keys: Vec<_> = call.from(1).iter().copied().filter(|key| shard::may_remove(keyspace, key)).collect();
     // Reads hide expired keys, so only `reap` detects them. `meta` prefetches the data that `reap` needs.
-    gather(keys.iter().map(|key| keyspace.meta(key).map(drop)))?;
+    gather_keys(keyspace, &keys, |key| keyspace.meta(key).map(drop))?;
     let (mut removed, mut fields) = (0, 0);
     for key in keys {
         if keyspace.reap(key)? {
@@ -48,7 +48,7 @@ pub(super) fn expire_due(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
 /// `EXISTS key [key ...]`, and TOUCH: no storage keeps the time of the last access. A key that is named twice
 /// counts twice.
 pub(super) fn exists(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let metas = gather(call.from(1).iter().map(|key| keyspace.meta(key)))?;
+    let metas = gather_keys(keyspace, call.from(1), |key| keyspace.meta(key))?;
     Ok(Reply::count(metas.iter().flatten().count() as u64))
 }
 

@@ -125,7 +125,7 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Limited<'_, K> {
         fn selected() -> u8;
         fn metered_version() -> Option<u16>;
         fn cluster_version() -> u16;
-        fn prefetch_keys(keys: &mut dyn Iterator<Item = (u8, &[u8])>) -> ();
+        fn prefetch_keys(keys: &mut dyn Iterator<Item = (Option<u8>, &[u8])>) -> ();
         fn is_loading() -> Outcome<bool>;
         fn following() -> Outcome<Following>;
         fn ownership() -> Outcome<Option<Arc<Ownership>>>;

@@ -110,7 +110,7 @@ impl<K: Deref<Target: Keyspace>> Keyspace for Gated<K> {
         fn count_work(bytes: u64) -> ();
         fn metered_version() -> Option<u16>;
         fn cluster_version() -> u16;
-        fn prefetch_keys(keys: &mut dyn Iterator<Item = (u8, &[u8])>) -> ();
+        fn prefetch_keys(keys: &mut dyn Iterator<Item = (Option<u8>, &[u8])>) -> ();
         fn is_loading() -> Outcome<bool>;
         fn following() -> Outcome<Following>;
         fn ownership() -> Outcome<Option<Arc<Ownership>>>;

@@ -3,7 +3,7 @@
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::events::Class;
-use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, Kind, gather, gather_keys};
 
 use super::get_set::notify_set;
 use super::options::SetOptions;
@@ -12,11 +12,11 @@ use crate::command::{Call, text};
 
 /// `MGET key [key …]`: null for a key that is missing or not a string.
 pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let read = |key: &&[u8]| match keyspace.meta(key)? {
+    let read = |key: &[u8]| match keyspace.meta(key)? {
         Some(meta) if meta.kind == Kind::String => keyspace.string(key),
         _ => Ok(None),
     };
-    let values = gather(call.from(1).iter().map(read))?;
+    let values = gather_keys(keyspace, call.from(1), read)?;
     Ok(Reply::Array(values.into_iter().map(Reply::bulk_or_null).collect()))
 }
 

@@ -11,6 +11,9 @@ use crate::embedded::db::record_cache::{Hashes, RecordCache};
 use crate::embedded::db::schema::{Family, meta_key, split_point};
 use crate::embedded::db::store::Store;
 
+/// Longer keys are not prefetched, because that hashes them twice. Their callers only guess, so one may be a script.
+const MAX_PREFETCHED_KEY_BYTES: usize = 1024;
+
 /// Whether a record belongs to one of the databases that clients cannot select.
 fn is_internal(place: &[u8]) -> bool {
     let id = |(_, name)| split_name(name).0;
@@ -65,7 +68,7 @@ impl Store {
         let Some(hasher) = self.records().prefetch_hasher() else { return };
         let mut last = None;
         let hashes: Hashes = keys
-            .filter(|key| last.replace(*key) != Some(*key))
+            .filter(|key| key.1.len() <= MAX_PREFETCHED_KEY_BYTES && last.replace(*key) != Some(*key))
             .map(|(database, key)| hasher.hash(&meta_key(&name_of(self.database_id(database), key))))
             .collect();
         if hashes.len() > 1 {
@@ -100,10 +103,11 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+    use adapter_api::keyspace::{Keyspace, KeyspaceMut, PREFETCH_KEYS, gather_keys};
 
     use super::*;
     use crate::embedded::db::names::name_of;
+    use crate::embedded::keyspace::txn::Txn;
     use crate::embedded::tests::{around, commit, new_store};
 
     #[test]
@@ -121,6 +125,22 @@ mod tests {
             assert!(exists());
             store.lock_and_drain().unwrap();
             assert!(exists());
+        }
+    }
+
+    #[test]
+    fn many_keys_are_read_in_order_around_the_prefetch_sizes() {
+        let (_dir, store) = new_store();
+        let lengths = around(MAX_PREFETCHED_KEY_BYTES);
+        let keys = Vec::from_iter((0..3000).map(|n| format!("{n:0$}", lengths[n % 3]).into_bytes()));
+        commit(&store, |txn| keys[1..].iter().try_for_each(|key| txn.string_put(key, key, None)));
+        assert!(store.records().prefetch_hasher().is_some());
+        for count in [2, PREFETCH_KEYS, 2 * PREFETCH_KEYS].into_iter().flat_map(around) {
+            let (txn, keys) =
+                (Txn::begin(&store, None), Vec::from_iter(keys[..count].iter().map(Vec::as_slice)));
+            let values = gather_keys(&txn, &keys, |key| txn.string(key)).unwrap();
+            let expected = std::iter::once(None).chain(keys[1..].iter().copied().map(Some));
+            assert!(values.iter().map(Option::as_deref).eq(expected), "{count}");
         }
     }
 }

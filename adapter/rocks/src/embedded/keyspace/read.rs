@@ -135,8 +135,11 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         self.record(key)?.map_or(Ok(()), |record| self.require_all(key, &record))
     }
 
-    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (u8, &[u8])>) {
-        self.source.store().prefetch_keys(keys);
+    fn prefetch_keys(&self, keys: &mut dyn Iterator<Item = (Option<u8>, &[u8])>) {
+        let selected = self.selected();
+        self.source
+            .store()
+            .prefetch_keys(&mut keys.map(|(database, key)| (database.unwrap_or(selected), key)));
     }
 
     fn is_loading(&self) -> Outcome<bool> {
