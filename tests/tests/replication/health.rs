@@ -74,7 +74,9 @@ fn a_killed_node_is_reported_dead_and_never_partitioned() {
         let told = |text: &str| log.lines().filter(|line| line.contains(text)).count();
         let dead = format!("member={id} was=up state=dead");
         assert_eq!(told(&dead), 1, "{dead}\n{log}");
-        assert_eq!(told(&format!("peer={id} was=up state=down")), 1, "{log}");
+        // On a busy machine, the link may have been slow until then.
+        let downs = ["up", "slow"].map(|was| told(&format!("peer={id} was={was} state=down")));
+        assert_eq!(downs.iter().sum::<usize>(), 1, "{log}");
     }
 }
 
