@@ -164,6 +164,9 @@ fn openraft_config(
         // Without openraft's timer, these are the timeout of a vote request and the leader lease, which must be longer.
         election_timeout_min: millis(raft.election_timeout_min).min(millis(promise) - 1),
         election_timeout_max: millis(promise),
+        // A standby site gets one append at a time, so this must exceed what a leader writes in a few long round trips.
+        // `raft.max_append_bytes` bounds the size.
+        max_payload_entries: 4096,
         snapshot_policy: SnapshotPolicy::Never,
         // `campaign` starts elections.
         enable_elect: false,
