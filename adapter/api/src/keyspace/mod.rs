@@ -26,7 +26,7 @@
 //!   storage. Cursors and random picks are points in this order, so they are stateless and valid on every replica. A
 //!   small hash or set also keeps an [`Order`] of its own, which applies when it is read as a whole.
 //! - **Reads before writes.** A command does all its reads and checks before its first write, and issues independent
-//!   reads before it inspects any result ([`gather`]). So a remote storage can collect all missing values of a run
+//!   reads before it inspects any result ([`gather()`]). So a remote storage can collect all missing values of a run
 //!   ([`Stop::Pending`](crate::Stop::Pending)), fetch them in one round, and execute the commands again.
 //!
 //! The traits are used as trait objects: one copy of every command serves all storages, and a virtual call costs a
@@ -34,6 +34,7 @@
 
 pub mod following;
 pub mod forward;
+mod gather;
 pub mod order;
 pub mod ranks;
 pub mod size;
@@ -43,13 +44,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use following::{Following, Replay};
+pub use gather::{gather, gather_keys};
 pub use order::Order;
 
 use crate::Reply;
 use crate::error::Outcome;
 use crate::events::{Class, EventBuffer};
 use crate::shard::{Gate, Ownership};
-use crate::usage::{self, Charge, Measured};
+use crate::usage::{Charge, Measured};
 
 /// A type of value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -660,34 +662,4 @@ pub fn stored_clock_offset(keyspace: &(impl Keyspace + ?Sized)) -> Outcome<i64> 
     let offset = keyspace.zset_score(CLOCK_OFFSET, b"");
     keyspace.select(selected);
     Ok(offset?.unwrap_or_default() as i64)
-}
-
-/// Runs all of the independent reads before returning the first error, so that a remote storage discovers all missing
-/// values at once.
-pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>> {
-    let mut stopped = None;
-    let mut values = Vec::new();
-    for read in reads {
-        match read {
-            Ok(value) => values.push(value),
-            Err(stop) if usage::is_exceeded(&stop) => return Err(stopped.unwrap_or(stop)),
-            Err(stop) => stopped = Some(stopped.unwrap_or(stop)),
-        }
-    }
-    stopped.map_or(Ok(values), Err)
-}
-
-/// [`gather`] for one read of each key. The keys' records are [prefetched](Keyspace::prefetch_keys).
-pub fn gather_keys<T>(
-    keyspace: &dyn Keyspace,
-    keys: &[&[u8]],
-    read: impl Fn(&[u8]) -> Outcome<T>,
-) -> Outcome<Vec<T>> {
-    let prefetch = |keys: &&[&[u8]]| {
-        if keys.len() > 1 {
-            // The scripts of old log entries would pay for a call of `selected`.
-            keyspace.prefetch_keys(&mut keys.iter().map(|key| (None, *key)));
-        }
-    };
-    gather(keys.chunks(PREFETCH_KEYS).inspect(prefetch).flatten().map(|key| read(key)))
 }
