@@ -6,7 +6,7 @@
 //!
 //! - dropped, if another append is sent first;
 //! - sent immediately, if the follower needs the commit: for a read that requested a read index, or for a client that
-//!   received its reply there and may read next;
+//!   received its reply there and may read next. A standby that lacks committed entries gets it with them instead;
 //! - otherwise sent after [`MAX_HOLD_TIME`].
 //!
 //! For the first half of that time, small appends do not carry the new commit index either. The follower then applies
@@ -72,8 +72,12 @@ struct Held {
 impl Follower {
     /// Whether the notification of this commit index may be deferred.
     fn can_wait(&self, leader: Vote, committed: u64) -> bool {
-        let told = index(self.told);
-        committed > told && self.awaited <= told && self.follows == Some(leader)
+        self.is_news(leader, committed) && self.awaited <= index(self.told)
+    }
+
+    /// Whether this commit index is new to a follower that has accepted this leader's last append.
+    fn is_news(&self, leader: Vote, committed: u64) -> bool {
+        committed > index(self.told) && self.follows == Some(leader)
     }
 }
 
@@ -113,10 +117,15 @@ impl Commits {
         target: &ReplicationTarget,
         append: &AppendEntriesRequest<TypeConfig>,
     ) -> Option<LogId> {
+        // A standby gets one append at a time, so an empty one would delay its entries by a long round trip.
+        let precedes_entries = append.entries.is_empty()
+            && append.prev_log_id < append.leader_commit
+            && target.contact.is_standby(target.id);
+        let can_wait = if precedes_entries { Follower::is_news } else { Follower::can_wait };
         let mut state = self.lock();
         let follower = state.followers.entry(target.id).or_default();
         let since = follower.held.as_ref().map_or_else(Instant::now, |held| held.since);
-        if !follower.can_wait(append.vote, committed(append)) || !may_omit_commit(append, since.elapsed()) {
+        if !can_wait(follower, append.vote, committed(append)) || !may_omit_commit(append, since.elapsed()) {
             return None;
         }
         let (told, append) = (follower.told?, AppendEntriesRequest { entries: Vec::new(), ..*append });

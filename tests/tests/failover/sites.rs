@@ -206,6 +206,21 @@ fn a_standby_serves_weak_reads_and_its_lag_is_reported() {
 }
 
 #[test]
+fn a_standby_gets_a_long_backlog_of_small_writes_in_few_appends() {
+    let cluster = Cluster::start_first_site(Embedded, 1, Duration::ZERO).with_http().with_second_site();
+    let appends = || cluster.metric(1, "append_log_duration_seconds_count");
+    cluster.settle();
+    cluster.separate_sites();
+    let (before, mut client) = (appends(), cluster.client(0));
+    (1..=1500).for_each(|count| client.check(&[("INCR n", &format!(":{count}"))]));
+    cluster.mend_all();
+    cluster.settle();
+    cluster.client(1).check(&[("RAFT.READ eventual GET n", "\"1500\"")]);
+    // One may have been in flight, and an entry of the cluster's own may follow.
+    assert!((1.0..=3.0).contains(&(appends() - before)), "{before}, {}", appends());
+}
+
+#[test]
 fn a_client_that_is_blocked_in_the_standby_comes_after_those_of_the_active_site() {
     let cluster = two_sites(Embedded, 1, Duration::ZERO);
     let [mut far, mut near, mut pusher] = [1, 0, 0].map(|index| cluster.client(index));
