@@ -1,5 +1,7 @@
 //! After many elements have passed through a collection, a step may cost at most four times what it costs fresh.
 
+use std::time::Duration;
+
 use crate::report::median;
 
 use super::Plan;
@@ -14,6 +16,8 @@ const LIVE: [u64; 2] = [100, 1000];
 const SLIDE: u64 = 20;
 /// Steps per sample. Few, so that a fresh collection is still fresh when the sample ends.
 const STEPS: u64 = 256;
+/// A node looks idle for up to this long, until it notices that a burst of deletes has ended.
+const UNTIL_COMPACTION: Duration = Duration::from_millis(750);
 
 /// How the elements pass through.
 #[derive(Clone, Copy)]
@@ -181,6 +185,7 @@ fn age(probe: &mut Probe, family: &Family, pattern: Pattern, passed: u64) -> Res
         }
     }
     probe.first += passed;
+    std::thread::sleep(UNTIL_COMPACTION);
     probe.settle();
     Ok(())
 }
