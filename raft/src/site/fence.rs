@@ -43,7 +43,11 @@ impl Sites {
         if replica.elections.is_fenced() {
             return self.fence(told).await;
         }
-        let is_voter = replica.leadership.voters().iter().any(|voters| voters.contains(&replica.id));
+        // Just after a start, openraft's metrics have no membership yet.
+        let voters = replica
+            .raft
+            .with_raft_state(|state| Vec::from_iter(state.membership_state.effective().voter_ids()));
+        let Ok(is_voter) = voters.await.map(|voters| voters.contains(&replica.id)) else { return };
         let Some(History { forks, membership }) = &told.history else {
             if is_voter && told.number > replica.generation() && told.site != replica.config.load().node.site
             {
